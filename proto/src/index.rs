@@ -22,6 +22,8 @@ pub enum IndexTerms {
     Caseless,
     /// Short runs of that form's bytes.
     Trigrams,
+    /// The lexemes that the text has in the configuration of this name. Without one, the column is a `tsvector`.
+    Lexemes(Option<String>),
 }
 
 /// The indexes that a node is to have, and the order of its rows.

@@ -77,7 +77,7 @@ pub use peer::{Peer, PeerIdentity};
 pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
 pub use scan::key_list::KeyList;
 pub use scan::predicate::{
-    ColumnPredicate, JsonCondition, LastPoint, PredicateKind, SeriesSelector, TextCondition, ValueTest,
+    ColumnPredicate, JsonCondition, LastPoint, LexemeCondition, PredicateKind, SeriesSelector, TextCondition, ValueTest,
 };
 pub use scan::scalar::{Scalar, ScalarRef};
 pub use scan::shared::{ColumnMetadata, FilterRange, MetadataSink, NumberBounds, PartsMetadata, SharedScan};

@@ -5,6 +5,7 @@
 //! until `seriatim.finalize_upgrade()` raises it. Plans are the exception: a node runs only those of its own build.
 
 use crate::{Error, Result, SqlState};
+use serde::{Deserialize, Deserializer};
 use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,6 +76,12 @@ pub fn note_addition(name: std::fmt::Arguments) {
             names.push(name.to_string());
         }
     });
+}
+
+/// Deserializes a field that the previous release lacks, and that is left out while it has its default.
+pub fn added_field<'de, T: Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
+    note_addition(format_args!("a new clause or option"));
+    T::deserialize(from)
 }
 
 /// For tests of upgrades: moves every window on by one version. To be called before anything is opened.

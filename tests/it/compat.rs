@@ -215,6 +215,8 @@ async fn opens_whole(shape: Shape, commits: &[&str]) {
         }
         let session = cluster.connect_after_recovery().await;
         check_written(&session, release).await;
+        let versions = "SELECT current_setting('server_version'), current_setting('seriatim.timescaledb_version')";
+        assert_eq!(session.lines(versions).await, ["15.18|2.13.1"], "{release}");
         if release == FORMATS[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
         }

@@ -117,9 +117,22 @@ async fn scripts_about_joins_embedded_with_shuffles() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn scripts_on_postgres() {
+    check_on_postgres(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL 18: set SERIATIM_REFERENCE"]
+async fn newer_scripts_on_postgres() {
+    check_on_postgres(true).await;
+}
+
+/// The newer scripts are named `pg18_*.slt`.
+async fn check_on_postgres(are_newer: bool) {
     let config = postgres();
     let mut failures = Vec::new();
-    for script in scripts().into_iter().filter(|script| !is_timescale(script)) {
+    for script in
+        scripts().into_iter().filter(|script| !is_timescale(script) && stem(script).starts_with("pg18_") == are_newer)
+    {
         let scratch = crate::cluster::scratch_database(&config).await;
         let database = Database { config: scratch, setting: None };
         if is_recording() {

@@ -93,6 +93,11 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
         None
     }
 
+    /// What an index can look up of a text search.
+    fn lexemes(&self) -> Option<&LexemeCondition> {
+        None
+    }
+
     /// `None` unless the values are keys of series, and the test is a selector of PromQL.
     fn selector(&self) -> Option<SeriesSelector<'_>> {
         None
@@ -127,6 +132,14 @@ impl PartialEq for dyn ValueTest {
 pub struct TextCondition {
     pub texts: Vec<String>,
     pub patterns: Vec<Vec<String>>,
+}
+
+/// Every qualifying value has all lexemes of one of the `alternatives`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LexemeCondition {
+    /// As in [`crate::IndexTerms::Lexemes`].
+    pub configuration: Option<String>,
+    pub alternatives: Vec<Vec<String>>,
 }
 
 /// A condition that every qualifying `jsonb` value meets.

@@ -18,3 +18,4 @@ pub mod rows;
 pub mod sessions;
 pub mod shrink;
 pub mod specs;
+pub mod text_search;

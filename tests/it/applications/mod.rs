@@ -1,8 +1,11 @@
 //! Real applications, unchanged, against our servers. Each test runs only if an environment variable says where its application
 //! is. `tests/applications/run` downloads dbt or Zabbix and sets that variable.
 
+mod cron;
 mod dbt;
 mod foreign_tables;
+mod newer_dumps;
+mod versions;
 mod zabbix;
 
 use crate::cluster::{Machines, Session, stdout_of};

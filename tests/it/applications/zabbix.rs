@@ -25,6 +25,9 @@ async fn zabbix_is_installed_and_stores_values() {
     let role = format!("CREATE ROLE zabbix LOGIN PASSWORD '{}'", Machines::PASSWORD);
     session.run(&format!("{role}; GRANT CREATE ON SCHEMA public TO zabbix")).await;
     session.run("CREATE EXTENSION IF NOT EXISTS timescaledb CASCADE").await;
+    // The newest that this Zabbix accepts.
+    session.run("ALTER SYSTEM SET seriatim.postgres_version = 15").await;
+    session.run("ALTER SYSTEM SET seriatim.timescaledb_version = '2.9.3'").await;
     let scripts = ["schema", "images", "data", "timescaledb"];
     let scripts = scripts.map(|name| root.join(format!("usr/share/zabbix-server-pgsql/{name}.sql")));
     for script in scripts.into_iter().chain([fixture("zabbix/probe.sql")]) {

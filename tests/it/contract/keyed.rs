@@ -47,7 +47,7 @@ fn by_key(id: i64, value: Option<Expr>, own: Option<OwnChanges>) -> ChunkWrite {
     let address = ["chunk", "part", "row"].map(|name| builder.column(name, PgType::Int8));
     let [left, right] = [columns[0].read(), number(id)].map(Box::new);
     let (alias, views, needs, checks) = Default::default();
-    let target = Target { table: table.id, alias, views, columns, address, needs, checks };
+    let target = Target { is_view: false, table: table.id, alias, views, columns, address, needs, checks };
     let change = Change {
         from: target.source(),
         filter: Some(Expr::condition(ExprKind::Compare { left, op: Comparison::Eq, right })),

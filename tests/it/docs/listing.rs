@@ -15,7 +15,7 @@ const HIDDEN: &str = "allow_new_chunks array_put array_put_slice attach_chunk bl
     former_initcap former_lower former_upper from_collation_key from_unix_microseconds jsonb_put lastval_or_null multirange_of \
     null_fields_count object_name object_oid point_element promql_request raise_error_of_function range_of \
     rollup_of_history timescaledb_post_restore timescaledb_pre_restore three_way_compare to_collation_key \
-    usec_to_interval with_collation";
+    is_json json_object_without_nulls usec_to_interval with_collation";
 
 /// Each file of signatures is one section of the page. The files are read as text, because the table does not keep their subjects.
 #[test]

@@ -19,4 +19,5 @@ pub mod shuffle;
 pub mod sort_order;
 pub mod star_joins;
 pub mod subquery_batches;
+pub mod text_search;
 pub mod widening;

@@ -46,7 +46,7 @@ async fn all_types_load_each_behind_its_parts() {
         }
     }
     let [version, types, composites, labels, _] = &results[..] else { panic!("four results") };
-    assert!(version[0].get(0).unwrap().starts_with("PostgreSQL 15.") && composites.is_empty());
+    assert!(version[0].get(0).unwrap().starts_with("PostgreSQL 18.") && composites.is_empty());
     let (mut names, mut found) = (BTreeMap::new(), Vec::new());
     for row in types {
         let [oid, name, kind, not_null] = [1, 2, 3, 4].map(|at| row.get(at).unwrap());

@@ -12,7 +12,7 @@ async fn a_session_opens_with_the_thirteen_parameters_and_a_cancel_key() {
         let mut parts = message.body.split(|byte| *byte == 0).map(|p| String::from_utf8_lossy(p).into_owned());
         let (name, value) = (parts.next().expect("a name"), parts.next().expect("a value"));
         match name.as_str() {
-            "server_version" => assert!(value.starts_with("15."), "{value}"),
+            "server_version" => assert!(value.starts_with("18."), "{value}"),
             "DateStyle" => assert_eq!(value, "ISO, MDY"),
             "client_encoding" | "server_encoding" => assert_eq!(value, "UTF8"),
             "integer_datetimes" | "standard_conforming_strings" | "is_superuser" => assert_eq!(value, "on", "{name}"),

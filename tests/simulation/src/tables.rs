@@ -101,6 +101,7 @@ pub fn define(catalog: &CatalogState, [oid, key]: [u32; 2], number: u32, factor:
     let (name, columns) = (format!("key{key}"), vec![ColumnId(1), ColumnId(2)]);
     table.keys.push(KeyDef {
         computed: None,
+        has_equal_nulls: false,
         oid: key,
         name,
         kind: KeyKind::Unique,

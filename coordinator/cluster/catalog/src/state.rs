@@ -54,6 +54,9 @@ pub struct CatalogState {
     pub(crate) rewound: CommitSeq,
     /// `ALTER SYSTEM SET`.
     pub(crate) settings: Arc<Settings>,
+    /// It was founded by release 0.5 or later. A restore takes this from the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) reports_new_versions: bool,
     pub(crate) databases: SharedMap<String, Arc<Database>>,
     pub(crate) roles: Roles,
     pub(crate) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
@@ -220,6 +223,7 @@ impl CatalogState {
             mock_secret: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
+            reports_new_versions: false,
             databases: databases.into_iter().map(|database| (database.name.clone(), database)).collect(),
             roles,
             nodes: Arc::default(),
@@ -285,12 +289,12 @@ impl CatalogState {
 
     /// # Errors
     /// 55000 if the previous release may still come back, and lacks a type or a function that the change would store.
-    pub fn check_readable(&self, change: &crate::CatalogChange) -> Result<()> {
+    pub fn check_readable<T: Serialize + serde::de::DeserializeOwned>(&self, change: &T) -> Result<()> {
         let needed = proto::version::WIRE.current;
         if self.cluster_version() >= needed {
             return Ok(());
         }
-        let read = || drop(serde_json::to_value(change).and_then(serde_json::from_value::<crate::CatalogChange>));
+        let read = || drop(serde_json::to_value(change).and_then(serde_json::from_value::<T>));
         let additions = proto::version::additions_read_by(read);
         additions.first().map_or(Ok(()), |name| self.check_version(needed, &format!("a definition that uses {name}")))
     }
@@ -304,6 +308,22 @@ impl CatalogState {
         self.forget_former_partials(version);
         self.cluster_version = self.cluster_version.max(version);
         Ok(())
+    }
+
+    /// For a cluster that is being founded.
+    pub fn set_first_version(&mut self, version: u32, reports_new_versions: bool) -> Result<()> {
+        self.reports_new_versions = reports_new_versions;
+        self.raise_cluster_version(version)
+    }
+
+    /// Whether its sessions report PostgreSQL 18 and TimescaleDB 2.28 by default.
+    pub fn reports_new_versions(&self) -> bool {
+        self.reports_new_versions
+    }
+
+    /// Those of `ALTER SYSTEM`.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     pub fn cluster(&self) -> ClusterId {

@@ -340,6 +340,7 @@ fn keys_share_the_name_space_of_relations_and_need_the_partitioning_columns() {
         table,
         key: KeyDef {
             computed: None,
+            has_equal_nulls: false,
             orders: Vec::new(),
             sorting: Vec::new(),
             oid: 30_000,
@@ -398,6 +399,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
         kind: KeyKind::Unique,
         columns,
         computed: None,
+        has_equal_nulls: false,
         orders: Vec::new(),
         sorting: Vec::new(),
     }];

@@ -93,7 +93,8 @@ impl History {
         } else {
             ended.failures_count += 1;
             ended.failures_in_a_row += 1;
-            ended.next_start_us = Some(now_us.saturating_add(backoff_us(job, ended.failures_in_a_row)));
+            let retry_us = now_us.saturating_add(backoff_us(job, ended.failures_in_a_row));
+            ended.next_start_us = Some(if job.cron().is_some() { regular_start(job, now_us) } else { retry_us });
         }
         let given_up = u32::try_from(job.max_retries).is_ok_and(|retries| ended.failures_in_a_row > retries);
         if given_up {
@@ -114,6 +115,9 @@ fn backoff_us(job: &Job, failures_in_a_row: u32) -> i64 {
 fn regular_start(job: &Job, now_us: i64) -> i64 {
     let zone = job.time_zone.as_deref().and_then(TimeZone::find).unwrap_or(TimeZone::UTC);
     match job.initial_start_us {
+        _ if let Some(command) = job.cron() => {
+            crate::cron::next_cron_start(&command.schedule, now_us, &zone).unwrap_or(i64::MAX)
+        }
         Some(first) if job.fixed_schedule => slot_after(first, job.schedule_interval, now_us, &zone),
         _ => job.schedule_interval.after(now_us, &zone),
     }

@@ -1,6 +1,7 @@
 //! Jobs at work: when each runs, what it does, and what became of it. Which jobs there are is the catalog's knowledge.
 //!
-//! `history` a job's runs and when the next one is due · `policy` which chunks a job is about · `tiering` which of them are to move ·
+//! `history` a job's runs and when the next one is due · `cron` the schedules of pg_cron ·
+//! `policy` which chunks a job is about · `tiering` which of them are to move ·
 //! `scheduler` the task that runs jobs, a few at a time, each in transactions of its own. What needs SQL is run by a session of the
 //! job's owner, which is above (`JobRunner`).
 //!
@@ -10,6 +11,7 @@
 //! - A job has one run at a time.
 //! - A job that fails is tried again later and later; it never stops the scheduler.
 
+mod cron;
 mod history;
 mod policy;
 mod scheduler;
@@ -18,6 +20,7 @@ mod tests;
 mod tiering;
 mod timetable;
 
+pub use cron::next_cron_start;
 pub use history::History;
 pub use policy::due_chunks;
 pub use scheduler::{JobRunner, Scheduler, Success};

@@ -34,7 +34,9 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
         (Action::Retention(_) | Action::Tiering(_), _) => all.between(i64::MIN, bound).collect(),
         (Action::Compression(_), Age::SinceMade(_)) => all.uncompressed().collect(),
         (Action::Compression(_), _) => all.uncompressed().take_while(|chunk| is_old(chunk)).collect(),
-        (Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_), _) => Vec::new(),
+        (Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) | Action::Cron(_), _) => {
+            Vec::new()
+        }
     };
-    Ok((table, near.into_iter().filter(|chunk| is_old(chunk)).cloned().collect()))
+    Ok((table, near.into_iter().filter(|chunk| is_old(chunk)).take(job.chunks_max()).cloned().collect()))
 }

@@ -119,7 +119,10 @@ impl Scheduler {
     async fn work(&self, job: &Job, success: Success<'_>) -> Result<()> {
         let (catalog, drops) = (self.cluster.catalog(), matches!(job.action, Action::Retention(_)));
         if matches!(job.action.age(), None | Some(Age::Units(_)))
-            || (drops && job.table.is_some_and(|table| catalog.is_aggregated(table)))
+            || (drops
+                && job.table.is_some_and(|table| {
+                    catalog.is_aggregated(table) || catalog.check_chunks_droppable(table).is_err()
+                }))
         {
             return self.runner.run(job, success).await;
         }
@@ -140,7 +143,7 @@ impl Scheduler {
                 }
                 Vec::new()
             }
-            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) => {
+            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) | Action::Cron(_) => {
                 unreachable!("it has no age")
             }
         };

@@ -59,7 +59,8 @@ impl Worker {
 
     /// What may end the next statement. Its timeout runs from here.
     pub(super) fn watch(&mut self, gone: &CancellationToken) -> Watch {
-        let timeout = self.sql_session().statement_timeout();
+        let timeout =
+            self.sql_session().statement_timeout().into_iter().chain(self.sql_session().transaction_time_left()).min();
         let ended = self.sql_session().ended();
         Watch {
             cancellation: Cancellation::start(self.registration.running.start(), timeout),

@@ -258,6 +258,10 @@ impl SqlSession for Checked {
         self.0.idle_timeout()
     }
 
+    fn transaction_time_left(&self) -> Option<Duration> {
+        self.0.transaction_time_left()
+    }
+
     fn tcp_settings(&self) -> TcpSettings {
         self.0.tcp_settings()
     }

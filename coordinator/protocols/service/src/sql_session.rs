@@ -273,6 +273,11 @@ pub trait SqlSession: Send {
         None
     }
 
+    /// What is left of `transaction_timeout` for the open transaction, or else for the next one.
+    fn transaction_time_left(&self) -> Option<Duration> {
+        None
+    }
+
     fn tcp_settings(&self) -> TcpSettings {
         TcpSettings::default()
     }

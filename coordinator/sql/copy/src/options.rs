@@ -159,6 +159,10 @@ impl Written {
             "force_not_null" => set(&mut self.force_not_null, columns(name, value)?),
             "force_null" => set(&mut self.force_null, columns(name, value)?),
             "encoding" => set(&mut self.encoding, text(name, value)?.to_owned()),
+            "on_error" | "reject_limit" | "log_verbosity" => {
+                Err(Error::unsupported(format!("COPY with {}", name.to_ascii_uppercase()))
+                    .hint("Copy into columns of text, and filter them with pg_input_is_valid."))
+            }
             _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))),
         }
     }

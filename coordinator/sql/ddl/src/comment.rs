@@ -9,6 +9,7 @@ use crate::routine::function;
 use catalog::{CatalogChange, CommentTarget, Relation};
 use definitions::{Constraint, TableDef};
 use proto::{Error, Result};
+use service::Notice;
 use syntax::ast::{CommentStmt, ObjectType};
 
 /// As `pg_description` names it.
@@ -34,9 +35,11 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
             let def = crate::user_types::domain::found(session, &domain.schema_and_name()).await?;
             object("pg_constraint", def.checks[crate::user_types::alter_domain::position(&def, name.last())?].oid, 0)
         }
-        ObjectType::Trigger | ObjectType::Constraint if let Some(table) = &statement.table => {
-            let Some(table) = owned(session, &table.schema_and_name(), if_exists).await? else { return Ok("COMMENT") };
-            part(&table, kind == ObjectType::Trigger, &name.last().folded())?
+        ObjectType::Trigger | ObjectType::Constraint | ObjectType::Policy if let Some(table) = &statement.table => {
+            let Some(table) = crate::routine::trigger::owned_relation(session, table, if_exists).await? else {
+                return Ok("COMMENT");
+            };
+            part(&table, kind, &name.last().folded())?
         }
         ObjectType::Table => match owned(session, &name.schema_and_name(), if_exists).await? {
             Some(table) => CommentTarget::Relation(table.id),
@@ -92,13 +95,12 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
         ObjectType::Extension => {
             let catalog = session.catalog().await;
             let name = name.last().folded();
-            if !catalog.has_extension(session.database(), &name) {
+            if name != "plpgsql" && !catalog.has_extension(session.database(), &name) {
                 let message = format!("extension \"{name}\" does not exist");
                 return skip_or(session, if_exists, undefined_object(message)).map(|()| "COMMENT");
             }
             if text.as_deref() != pgcatalog::extension_comment(&name) {
-                return Err(Error::unsupported("another comment on an extension")
-                    .hint("Put the comment on the database or a schema."));
+                session.notice(Notice::notice(format!("extension \"{name}\" keeps its own comment, skipping")));
             }
             return Ok("COMMENT");
         }
@@ -151,13 +153,16 @@ pub async fn comment(session: &mut dyn Context, statement: &CommentStmt) -> Resu
     Ok("COMMENT")
 }
 
-/// A trigger or a constraint of the table.
-fn part(table: &TableDef, is_trigger: bool, name: &str) -> Result<CommentTarget> {
-    let (kind, class) = if is_trigger { ("trigger", "pg_trigger") } else { ("constraint", "pg_constraint") };
-    let oid = match is_trigger {
-        true => table.triggers.iter().find(|trigger| trigger.name == name).map(|trigger| trigger.oid),
-        false => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
+/// A trigger, a policy or a constraint of the table.
+fn part(table: &TableDef, kind: ObjectType, name: &str) -> Result<CommentTarget> {
+    let oid = match kind {
+        ObjectType::Trigger => table.triggers.iter().find(|trigger| trigger.name == name).map(|trigger| trigger.oid),
+        ObjectType::Policy => {
+            table.security.policies.iter().find(|policy| policy.name == name).map(|policy| policy.oid)
+        }
+        _ => table.constraint(name).or(table.key(name).map(Constraint::Key)).map(pgcatalog::constraint_oid),
     };
+    let kind = kind.to_string().to_lowercase();
     let text = format!("{kind} \"{name}\" for table \"{}\" does not exist", table.name);
-    oid.map(|oid| object(class, oid, 0)).ok_or_else(|| undefined_object(text))
+    oid.map(|oid| object(&format!("pg_{kind}"), oid, 0)).ok_or_else(|| undefined_object(text))
 }

@@ -31,6 +31,9 @@ pub trait Context: Send + 'static {
     /// How many sessions are connected to the database.
     fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>>;
 
+    /// Asks them to end, as `pg_terminate_backend` does and with its privileges.
+    fn end_sessions<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<()>>;
+
     fn notice(&mut self, notice: Notice);
 
     /// The open transaction, begun now if there is none.

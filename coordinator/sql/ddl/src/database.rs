@@ -105,15 +105,9 @@ pub async fn change_setting(session: &mut dyn Context, name: &str, change: &Vari
     Ok("ALTER DATABASE")
 }
 
-pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
+pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool, force: bool) -> Result<()> {
     session.caller().check_no_block("DROP DATABASE")?;
     session.check_writable("DROP DATABASE")?;
-    for _ in 0..EXIT_POLLS_MAX {
-        if name == session.database() || session.sessions_count(name).await? == 0 {
-            break;
-        }
-        tokio::time::sleep(EXIT_POLL_INTERVAL).await;
-    }
     let catalog = session.catalog().await;
     let database = match catalog.database(name) {
         Ok(database) => database,
@@ -122,6 +116,15 @@ pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Res
     session.check_owner_of("database", name, &database.owner).await?;
     if name == session.database() {
         return Err(Error::new(SqlState::OBJECT_IN_USE, "cannot drop the currently open database"));
+    }
+    if force && !database.is_template {
+        session.end_sessions(name).await?;
+    }
+    for _ in 0..EXIT_POLLS_MAX {
+        if session.sessions_count(name).await? == 0 {
+            break;
+        }
+        tokio::time::sleep(EXIT_POLL_INTERVAL).await;
     }
     let others = session.sessions_count(name).await?;
     if others > 0 {

@@ -126,6 +126,7 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
         }
         DdlStmt::View(ViewStmt { name, or_replace: true, .. })
         | DdlStmt::RefreshMatView { name, .. }
+        | DdlStmt::RenameTrigger { table: name, .. }
         | DdlStmt::SecLabel { relation: name, .. }
         | DdlStmt::Drop(DropStmt { table: Some(name), .. }) => vec![relation(name, AccessExclusive)],
         DdlStmt::AlterEnum { .. } if Bug::DefinitionsUnchecked.is_on() => Vec::new(),

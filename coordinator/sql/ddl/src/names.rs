@@ -8,27 +8,7 @@ use syntax::lexer::NAME_BYTES_MAX;
 use tree::signatures::Kind;
 use tree::{Expr, ExprKind};
 
-/// `t_pkey`, `t_a_b_key`, `t_id_seq`, with a number behind where that is taken.
-pub fn free_name(table: &str, columns: &[String], label: &str, taken: impl Fn(&str) -> bool) -> String {
-    let middle = columns.join("_");
-    let numbers = std::iter::once(String::new()).chain((1..).map(|n: u32| n.to_string()));
-    let mut names = numbers.map(|number| shortened(table, &middle, &format!("{label}{number}")));
-    names.find(|name| !taken(name)).expect("numbers do not end")
-}
-
-/// Cuts the longer of both names until all of it fits, as PostgreSQL does.
-fn shortened(first: &str, second: &str, label: &str) -> String {
-    let (mut first, mut second) = (first.to_owned(), second.to_owned());
-    let glue = if second.is_empty() { 1 } else { 2 };
-    while first.len() + second.len() + label.len() + glue > NAME_BYTES_MAX {
-        let longer = if first.len() > second.len() { &mut first } else { &mut second };
-        longer.pop();
-    }
-    match second.is_empty() {
-        true => format!("{first}_{label}"),
-        false => format!("{first}_{second}_{label}"),
-    }
-}
+pub use definitions::free_name;
 
 /// The name after `RENAME TO`, for an object in `schema`.
 ///

@@ -12,7 +12,9 @@ use crate::table::create_table;
 use crate::table::truncate::truncate;
 use crate::user_types::{alter_domain, composite, domain, extension, range, user_type};
 use crate::view::{continuous, materialized, plain_view};
-use crate::{Context, comment, database, label, ownership, partition, publication, sequence, tablespace};
+use crate::{
+    Context, comment, database, label, ownership, partition, publication, sequence, system_settings, tablespace, tuning,
+};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use proto::{Error, Result};
 use service::Outcome;
@@ -40,6 +42,9 @@ fn route<'a>(session: &'a mut dyn Context, statement: &'a DdlStmt) -> BoxFuture<
         DdlStmt::Truncate(statement) => tagged(truncate(session, statement)),
         DdlStmt::Index(create) => tagged(index::create(session, create)),
         DdlStmt::CreateTrig(create) => tagged(trigger::create(session, create)),
+        DdlStmt::RenameTrigger { table, old, new } => tagged(trigger::rename(session, table, old, new)),
+        DdlStmt::AlterSystem(change) => tagged(system_settings::alter(session, change)),
+        DdlStmt::Tuning(statement) => tagged(tuning::skip(session, statement)),
         DdlStmt::View(create) => Box::pin(create_view(session, create)),
         DdlStmt::RefreshMatView { name, concurrently, with_data } => {
             tagged(async { materialized::refresh(session, &name.schema_and_name(), *concurrently, *with_data).await })
@@ -121,10 +126,23 @@ async fn create_view(session: &mut dyn Context, create: &ViewStmt) -> Result<Out
 }
 
 async fn alter_relation(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
+    let catalog = session.catalog().await;
+    let name = alter.name.schema_and_name();
+    let is_stored_view =
+        session.find(&catalog, &alter.name.schema_and_name()).is_some_and(|found| found.kind() == "materialized view");
     match (alter.kind, &alter.commands[..]) {
+        (ObjectType::Table, [AlterTableCmd::Object(syntax::ast::ObjectChange::Rename(new))])
+            if session.find(&catalog, &name).is_none()
+                && crate::lookup::table_with(session, &catalog, &name).is_some() =>
+        {
+            return index::rename(session, &name, false, &new.last().folded()).await.map(|()| "ALTER TABLE");
+        }
         (ObjectType::Table, _) => return alter_table::alter(session, alter).await,
         (ObjectType::View, _) => return plain_view::alter(session, alter).await,
-        (_, [AlterTableCmd::RelOptions { options, .. }]) => {
+        _ if is_stored_view && alter.commands.iter().all(alter_table::is_of_storage) => {
+            _ = alter_table::alter(session, alter).await?
+        }
+        (_, [AlterTableCmd::RelOptions { options, resets: false }]) => {
             continuous::alter(session, &alter.name.schema_and_name(), alter.if_exists, options).await?;
         }
         _ => materialized_columns::alter(session, alter).await?,
@@ -158,7 +176,7 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
             (ObjectType::Type, _) => user_type::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Domain, _) => domain::drop(session, &name, if_exists, cascade).await,
             (ObjectType::Schema, _) => database::drop_schema(session, &name.1, if_exists, cascade).await,
-            (ObjectType::Database, _) => database::drop(session, &name.1, if_exists).await,
+            (ObjectType::Database, _) => database::drop(session, &name.1, if_exists, cascade).await,
             (ObjectType::Extension, _) => extension::drop(session, name.1, if_exists, cascade).await,
             (ObjectType::Publication, _) => publication::drop(session, &name.1, if_exists).await,
             (ObjectType::Tablespace, _) => tablespace::drop(session, &name.1, if_exists),

@@ -112,6 +112,7 @@ pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
             host.notice(Notice { severity: Severity::Info, ..Notice::notice(format!("dropping chunk {name}")) });
         }
         if !is_aggregated {
+            host.catalog().check_chunks_droppable(table.id)?;
             host.change(CatalogChange::DropChunk { table: table.id, chunk: chunk.id })?;
         }
         rows.push(vec![Value::text(name)]);

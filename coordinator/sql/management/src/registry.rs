@@ -4,7 +4,7 @@ use crate::arguments::{Arguments, void};
 use crate::host::Host;
 use crate::placement::{attachment, distributed_exec, nodes, replicas, servers, upgrade};
 use crate::scheduling::policies::{self, Kind};
-use crate::scheduling::{backups, jobs, rules};
+use crate::scheduling::{backups, cron, jobs, rules};
 use crate::tables::{dimensions, hypertable, sizes, skipping, tablespaces};
 use crate::{chunks, compress, continuous, rechunk, reorder, slots, tiers};
 use cluster::locks::Mode;
@@ -75,6 +75,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "merge_chunks" => runs(rechunk::merge),
         "split_chunk" => runs(rechunk::split),
         "reorder_chunk" => runs(reorder::chunk),
+        "compact_chunk" => runs(reorder::compact),
         "add_reorder_policy" => runs(reorder::add_policy).locking(AccessShare),
         "remove_reorder_policy" => runs(reorder::remove_policy),
         "compress_chunk" => runs(compress::compress).locking(AccessShare),
@@ -105,6 +106,9 @@ pub fn function_of(args: &Arguments) -> Function {
         "alter_job" => runs(jobs::alter),
         "pause_job" => runs(jobs::pause),
         "delete_job" => runs(jobs::delete),
+        "cron.schedule" => runs(cron::schedule),
+        "cron.alter_job" => runs(cron::alter),
+        "cron.unschedule" => runs(cron::unschedule),
         "load_rules" => runs(rules::load),
         "remove_rules" => runs(rules::remove),
         "stop_background_workers" => runs(jobs::stop_workers),

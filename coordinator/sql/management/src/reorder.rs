@@ -17,6 +17,13 @@ pub fn chunk(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     Ok(vec![void()])
 }
 
+pub fn compact(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, _, _) = host.chunk(args.oid("chunk"))?;
+    host.check_owner(&table)?;
+    host.notice(Notice::notice("chunks are compacted in the background, skipping"));
+    Ok(vec![vec![args.value("chunk").clone()]])
+}
+
 /// Returns -1, as every function does that has skipped adding a policy.
 pub fn add_policy(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     skip_policy(host, args)?;

@@ -12,6 +12,7 @@ pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("citext", "1.6", "data type for case-insensitive character strings"),
     ("cube", "1.5", "data type for multidimensional cubes"),
     ("earthdistance", "1.1", "calculate great-circle distances on the surface of the Earth"),
+    ("pg_cron", "1.6", "Job scheduler for PostgreSQL"),
     ("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
     ("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     ("pgcrypto", "1.3", "cryptographic functions"),
@@ -19,16 +20,33 @@ pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
     ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
+    ("unaccent", "1.1", "text search dictionary that removes accents"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
 ];
+
+/// [`AVAILABLE`], with the versions that the session reports.
+pub(crate) fn available(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (&'static str, String, &'static str)> {
+    AVAILABLE.iter().map(|&(name, version, comment)| {
+        (name, if name == "timescaledb" { timescaledb_version(catalog) } else { version.to_owned() }, comment)
+    })
+}
+
+pub(crate) fn timescaledb_version(catalog: &dyn SystemCatalog) -> String {
+    catalog.setting("seriatim.timescaledb_version").unwrap_or_else(|| TIMESCALEDB_VERSION.to_owned())
+}
 
 /// What an extension says of itself.
 pub fn extension_comment(name: &str) -> Option<&'static str> {
     AVAILABLE.iter().find(|(other, ..)| *other == name).map(|(_, _, comment)| *comment)
 }
 
-/// An extension's views are in `pg_catalog`. Once it is created, they are also found in its own schema.
+/// An extension's views are in `pg_catalog`. Once it is created, they are also found in its own schema. Those of `pg_cron` have
+/// other names there, because a database without it may have a table `cron.job`.
 pub(crate) fn view_in(home: &str, name: &str, catalog: &dyn SystemCatalog) -> Option<&'static RelationDef> {
+    if home == "cron" {
+        let def = schema::find(Some("seriatim_information"), &format!("cron_{name}"))?;
+        return catalog.other_extensions().iter().any(|(extension, ..)| extension == "pg_cron").then_some(def);
+    }
     let def = schema::find(None, name)?;
     let mut created = catalog.other_extensions().into_iter();
     created.any(|(extension, _, own, _)| own == home && name.starts_with(&extension)).then_some(def)
@@ -57,7 +75,7 @@ pub(crate) fn qualified(extension: Option<Extension>, name: String, catalog: &dy
 /// Of these only a part is served.
 pub fn served_part(name: &str) -> Option<&'static str> {
     match name {
-        "pgcrypto" => Some("digest, hmac, gen_random_bytes and gen_random_uuid"),
+        "pgcrypto" => Some("digest, hmac, crypt, gen_salt, gen_random_bytes and gen_random_uuid"),
         "tablefunc" => Some("crosstab, crosstab2, crosstab3 and crosstab4"),
         _ => None,
     }

@@ -274,6 +274,7 @@ impl<'a> Search<'a> {
                 for oid in oids::stored(number) {
                     self.relation(meaning, TableId(oid));
                     state.tables_with(Tag::Oid(oid)).for_each(|table| self.relation(meaning, table.id));
+                    state.views_with(Tag::Oid(oid)).for_each(|view| self.relation(meaning, view.id));
                 }
             }
         }

@@ -94,7 +94,12 @@ pub(crate) fn sort_operator(aggregate: u32) -> u32 {
     0x2000_0000 | aggregate
 }
 
-/// The default of column `number`. The highest bits of the relation's oid are lost.
+/// Two memberships share it only if the oids of their roles differ by a multiple of 65,536.
+pub(crate) fn membership(group: u32, member: u32) -> u32 {
+    group << 16 | member & 0xffff
+}
+
+/// The default of column `number`, or its `NOT NULL` constraint. The highest bits of the relation's oid are lost.
 pub(crate) fn default(relation: u32, number: u32) -> u32 {
     relation << 11 | number
 }

@@ -9,6 +9,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 use types::PgType;
 
 /// `oid, schema, name, relkind, column:type[!],…` one relation a line; `!` is NOT NULL. Recorded from PostgreSQL 15.
+/// What PostgreSQL 18 adds to `pg_catalog` comes last.
 const POSTGRES: &str = include_str!("data/relations.tsv");
 /// The same for TimescaleDB's views, after its documentation of 2.13 and of the 2.0 betas.
 const TIMESCALE: &str = include_str!("data/timescale.tsv");

@@ -50,6 +50,12 @@ impl Selection {
         self.0.as_ref().map_or_else(|| catalog.tables(), |found| found.tables.clone())
     }
 
+    /// The tables and views that have triggers.
+    pub fn with_triggers(&self, catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+        let views = self.views(catalog).into_iter().filter_map(|view| catalog.triggered_view(view.oid));
+        self.tables(catalog).into_iter().filter(|table| !table.triggers.is_empty()).chain(views).collect()
+    }
+
     pub fn views(&self, catalog: &dyn SystemCatalog) -> Vec<View> {
         self.0.as_ref().map_or_else(|| catalog.views(), |found| found.views.clone())
     }

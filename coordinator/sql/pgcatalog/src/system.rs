@@ -244,6 +244,13 @@ pub trait SystemCatalog: Send + Sync {
         self.tables().into_iter().find(|table| table.id == id)
     }
     fn views(&self) -> Vec<View>;
+
+    /// The columns and triggers of a view, if it has any triggers.
+    fn triggered_view(&self, oid: u32) -> Option<Arc<TableDef>> {
+        let catalog::Relation::View(view) = self.state()?.relation_by_id(TableId(oid))? else { return None };
+        (!view.triggers.is_empty()).then(|| view.as_table())
+    }
+
     /// As `pg_get_expr` prints it. The expressions of a domain have no `table`.
     fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String;
     fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String;

@@ -66,6 +66,7 @@ fn changes_rights(ddl: &DdlStmt) -> bool {
         | DdlStmt::DropOwned { .. }
         | DdlStmt::CreatePolicy { .. }
         | DdlStmt::AlterPolicy { .. }
+        | DdlStmt::AlterSystem(_)
         | DdlStmt::AlterDatabaseSet { .. } => true,
         DdlStmt::Drop(drop) => matches!(drop.kind, ObjectType::Role | ObjectType::Policy),
         DdlStmt::AlterObject(alter) => matches!(alter.change, ObjectChange::SetOwner(_)),

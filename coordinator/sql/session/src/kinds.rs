@@ -40,6 +40,8 @@ fn definition_reads(ddl: &DdlStmt) -> bool {
         | DdlStmt::Truncate(_)
         | DdlStmt::Index(_)
         | DdlStmt::CreateTrig(_)
+        | DdlStmt::RenameTrigger { .. }
+        | DdlStmt::Tuning(_)
         | DdlStmt::CreateEnum { .. }
         | DdlStmt::CreateRange { .. }
         | DdlStmt::AlterEnum { .. }

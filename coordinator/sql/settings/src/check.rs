@@ -1,6 +1,6 @@
 //! Values on their way in and out: checked and brought to the stored form, shown with their unit.
 
-use super::definitions::{DISABLE_SHORTCUTS, Kind, definition};
+use super::definitions::{DISABLE_SHORTCUTS, Kind, TIMESCALEDB_VERSION, definition};
 use super::{Variables, recorded, unit, unserved, zone};
 use proto::{Error, Result, Shortcuts, SqlState};
 
@@ -129,6 +129,14 @@ fn text(name: &str, value: &str) -> Result<String> {
         "timescaledb.default_chunk_time_interval" if !value.is_empty() => {
             types::parse_interval(value).map(|_| value.to_owned())
         }
+        // Configuration files name other languages too. Only the functions that need the setting refuse them.
+        "default_text_search_config" if let Ok(known) = textsearch::Configuration::parse(value) => {
+            Ok(format!("pg_catalog.{}", known.name()))
+        }
+        TIMESCALEDB_VERSION => match value.split('.').map(str::parse::<u8>).collect::<Vec<_>>()[..] {
+            [Ok(2), Ok(minor), Ok(patch)] => Ok(format!("2.{minor}.{patch}")),
+            _ => Err(invalid(name, value).hint("Write a version such as '2.22.1'.")),
+        },
         DISABLE_SHORTCUTS => value.parse::<Shortcuts>().map(|_| value.to_owned()),
         _ => Ok(value.to_owned()),
     }

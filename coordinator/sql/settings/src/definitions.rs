@@ -68,9 +68,9 @@ const fn reported(
     Definition { name, effect, default, kind, reported: true, description }
 }
 
-/// The version we answer as; clients choose their catalog queries by it.
-pub const SERVER_VERSION: &str = "15.18";
-const SERVER_VERSION_NUM: &str = "150018";
+/// These two are fixed for a session.
+pub const POSTGRES_VERSION: &str = "seriatim.postgres_version";
+pub const TIMESCALEDB_VERSION: &str = "seriatim.timescaledb_version";
 
 /// A transaction of this name that was committed is not applied again.
 pub const IDEMPOTENCY_KEY: &str = "seriatim.idempotency_key";
@@ -146,6 +146,13 @@ const DEFINITIONS: &[Definition] = &[
         "ISO, MDY",
         Kind::Text,
         "Sets the display format for date and time values.",
+    ),
+    var(
+        "default_text_search_config",
+        Uncached,
+        "pg_catalog.english",
+        Kind::Text,
+        "Sets default text search configuration.",
     ),
     var(
         "default_transaction_deferrable",
@@ -318,8 +325,23 @@ const DEFINITIONS: &[Definition] = &[
     ),
     var(UNNEST, effects::UNNEST, "on", Kind::Bool, "Enables joins in the place of sub-queries."),
     reported("server_encoding", Ignored, "UTF8", Kind::Fixed, "Shows the server (database) character set encoding."),
-    reported("server_version", Ignored, SERVER_VERSION, Kind::Fixed, "Shows the server version."),
-    var("server_version_num", Ignored, SERVER_VERSION_NUM, Kind::Fixed, "Shows the server version as an integer."),
+    var(
+        POSTGRES_VERSION,
+        effects::reported_version::<0>(),
+        "18",
+        Kind::Choice(&["15", "18"]),
+        "Sets the version of PostgreSQL that new sessions report.",
+    ),
+    var(
+        TIMESCALEDB_VERSION,
+        effects::reported_version::<1>(),
+        "2.28.3",
+        Kind::Text,
+        "Sets the version of TimescaleDB that new sessions report.",
+    ),
+    var("transaction_timeout", Uncached, "0", MILLISECONDS, "Sets the maximum allowed duration of any transaction."),
+    reported("server_version", Uncached, "18.6", Kind::Fixed, "Shows the server version."),
+    var("server_version_num", Ignored, "180006", Kind::Fixed, "Shows the server version as an integer."),
     reported("session_authorization", effects::USER, "", Kind::Text, "Sets the session user name."),
     var(
         "shared_preload_libraries",

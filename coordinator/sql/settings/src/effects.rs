@@ -67,6 +67,13 @@ pub(super) const fn similarity_threshold<const AT: usize>() -> Effect {
     Plans(|settings, value, _| settings.similarity_thresholds[AT] = value.parse().unwrap_or_default())
 }
 
+pub(super) const fn reported_version<const AT: usize>() -> Effect {
+    Plans(|settings, value, _| {
+        settings.reported_versions[AT] =
+            value.split('.').fold(0, |number, part| number << 8 | part.parse().unwrap_or(0));
+    })
+}
+
 /// The effect of a setting whose definition is taken from PostgreSQL's list.
 pub(super) fn of_recorded(name: &str) -> Effect {
     match name {

@@ -17,6 +17,7 @@ pub(super) struct Facts {
     settings: Settings,
     statement_timeout: Option<Duration>,
     lock_timeout: Option<Duration>,
+    transaction_timeout: Option<Duration>,
     idle_in_transaction_timeout: Option<Duration>,
     idle_timeout: Option<Duration>,
     tcp: TcpSettings,
@@ -49,6 +50,7 @@ impl Facts {
             settings,
             statement_timeout: limit("statement_timeout"),
             lock_timeout: limit("lock_timeout"),
+            transaction_timeout: limit("transaction_timeout"),
             idle_in_transaction_timeout: limit("idle_in_transaction_session_timeout"),
             idle_timeout: limit("idle_session_timeout"),
             tcp: TcpSettings {
@@ -116,6 +118,10 @@ impl Variables {
 
     pub fn statement_timeout(&self) -> Option<Duration> {
         self.facts().statement_timeout
+    }
+
+    pub fn transaction_timeout(&self) -> Option<Duration> {
+        self.facts().transaction_timeout
     }
 
     pub fn lock_timeout(&self) -> Option<Duration> {

@@ -17,10 +17,12 @@ mod recorded;
 mod roles;
 mod unit;
 mod unserved;
+mod versions;
 mod zone;
 
 pub use self::definitions::{
-    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, REFRESH_BEFORE_DROP, SERVER_VERSION, all_definitions,
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, POSTGRES_VERSION, REFRESH_BEFORE_DROP, TIMESCALEDB_VERSION,
+    all_definitions,
 };
 pub use check::is_on;
 pub use roles::{role_of, stored_role};
@@ -144,6 +146,11 @@ impl Variables {
     /// session's settings would be too large.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let (key, value) = checked(name, value, self)?;
+        if key == POSTGRES_VERSION || key == TIMESCALEDB_VERSION {
+            let message = format!("parameter \"{key}\" cannot be set after connection start");
+            return Err(Error::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, message)
+                .hint("Set it with ALTER DATABASE or ALTER ROLE, or in the options of the connection."));
+        }
         self.check_room(&key, &value)?;
         if definition(&key).is_none() {
             self.0.defined.lock().insert(key.clone());
@@ -170,6 +177,7 @@ impl Variables {
     /// As [`Variables::set`].
     pub fn set_start(&mut self, name: &str, value: &str) -> Result<()> {
         let (key, value) = checked(name, value, self)?;
+        self.check_room(&key, &value)?;
         self.change().base.insert(key, value);
         Ok(())
     }
@@ -279,6 +287,7 @@ impl Variables {
         };
         let context = match definition.kind {
             Kind::Fixed => "internal",
+            _ if [POSTGRES_VERSION, TIMESCALEDB_VERSION].contains(&definition.name) => "backend",
             _ if needs_superuser(definition.name) => "superuser",
             _ => "user",
         };
@@ -357,6 +366,38 @@ fn names(list: &str) -> Vec<String> {
 /// As [`Variables::set_configured`].
 pub fn check_setting(name: &str, value: &str) -> Result<()> {
     Variables::default().set_configured(name, value)
+}
+
+/// What a setting is about.
+pub enum Reach {
+    /// A session may set it.
+    Sessions,
+    /// It changes only the speed or the capacity of PostgreSQL.
+    Tuning,
+    Server,
+}
+
+pub fn reach_of(name: &str) -> Reach {
+    const TUNING: [&str; 7] = [
+        "Autovacuum",
+        "Lock Management",
+        "Replication / Sending",
+        "Resource Usage",
+        "Statistics",
+        "Write-Ahead Log / Checkpoints",
+        "Write-Ahead Log / Settings",
+    ];
+    let name = spelled(name);
+    let is_tuning = |own: &recorded::Recorded| TUNING.iter().any(|category| own.category.starts_with(category));
+    match name {
+        "role" | "session_authorization" | IDEMPOTENCY_KEY => Reach::Server,
+        _ if definition(name).is_none_or(Definition::is_of_sessions) => Reach::Sessions,
+        "max_connections" | "shared_preload_libraries" | "log_checkpoints" | "log_autovacuum_min_duration" => {
+            Reach::Tuning
+        }
+        _ if name.starts_with("timescaledb.") || recorded::find(name).is_some_and(is_tuning) => Reach::Tuning,
+        _ => Reach::Server,
+    }
 }
 
 /// The name as `SHOW ALL` has it: `TimeZone`.

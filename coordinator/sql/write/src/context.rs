@@ -3,7 +3,7 @@
 use crate::nested_removals::NestedRemovals;
 use crate::rules::RowRules;
 use crate::rules::pending_keys::PendingKeys;
-use crate::triggers::{Fired, TriggerBody};
+use crate::triggers::{DeferredTriggers, Fired, TriggerBody};
 use arrow::array::{ArrayRef, RecordBatch};
 use catalog::FunctionDef;
 use cluster::locks::Mode;
@@ -107,6 +107,7 @@ pub struct Scope {
 pub struct State {
     pub pending_keys: Arc<Mutex<PendingKeys>>,
     pub fired: Arc<Mutex<Fired>>,
+    pub deferred_triggers: DeferredTriggers,
     /// The transition tables of the innermost trigger.
     pub transition: LocalRelations,
     /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.

@@ -119,6 +119,7 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
     };
     let calls_session = defines_calls(&table) || action.queries().iter().any(|query| query.prepared.calls_session());
     let row_key = match &bound.write.action {
+        _ if bound.write.target.is_view => None,
         tree::Action::Insert(own) => RowKey::of_upsert(&table, own),
         tree::Action::Change(own) if !own.is_joined && own.cursor.is_none() => {
             RowKey::of(&table, &bound.write.target.columns, own.filter.as_ref())
@@ -280,7 +281,7 @@ impl WritePlan {
 
     /// `None` for a write through a view.
     pub fn named_table(&self) -> Option<&TableDef> {
-        (self.target().reader() == tree::Reader::Session).then(|| self.table())
+        (self.target().reader() == tree::Reader::Session && !self.table().has_instead_triggers()).then(|| self.table())
     }
 
     pub fn writing(&self) -> Writing {
@@ -417,5 +418,5 @@ pub fn is_unchanged(catalog: &CatalogState, before: &TableDef) -> bool {
         (&now.columns, now.next_column, &now.hypertable) == (&before.columns, before.next_column, &before.hypertable)
             && now.demands().eq(before.demands())
     };
-    catalog.table_by_id(before.id).is_some_and(|now| std::ptr::eq(&**now, before) || is_same(now))
+    crate::target::written(catalog, before.id).is_some_and(|now| std::ptr::eq(&*now, before) || is_same(&now))
 }

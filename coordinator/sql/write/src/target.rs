@@ -39,7 +39,7 @@ pub fn writable(
         _ => None,
     };
     match found {
-        Some(Found::View(view)) => Ok(Some(Writable::View { id: view.id, name: view.name.clone() })),
+        Some(Found::View(view)) => Ok(Some(Writable::View(for_binder(catalog, &view.as_table())))),
         found => found.map(|found| Ok(Writable::Table(for_binder(catalog, table_of(found)?)))).transpose(),
     }
 }
@@ -97,12 +97,21 @@ pub fn for_binder(catalog: &CatalogState, table: &TableDef) -> binder::Table {
     binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
 }
 
+/// The definition of a table, or of a view whose triggers take the rows.
+pub(crate) fn written(catalog: &CatalogState, id: TableId) -> Option<Arc<TableDef>> {
+    match catalog.relation_by_id(id)? {
+        Found::Table(table) => Some(Arc::clone(table)),
+        Found::View(view) => Some(view.as_table()),
+        Found::Sequence(_) => None,
+    }
+}
+
 /// The target of a write that the server makes without a statement.
 pub(crate) fn system_target(table: &TableDef) -> tree::Target {
     let mut builder = Builder::default();
     let (columns, address) = (row_of(table, &mut builder), ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8)));
     let (views, needs, checks) = Default::default();
-    tree::Target { table: table.id, alias: table.name.clone(), views, columns, address, needs, checks }
+    tree::Target { table: table.id, alias: table.name.clone(), views, is_view: false, columns, address, needs, checks }
 }
 
 pub(crate) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
@@ -141,7 +150,7 @@ pub struct Target {
 impl Target {
     /// `catalog` is the one that the statement was bound with.
     pub fn of(catalog: &CatalogState, bound: &tree::Target) -> Result<Target> {
-        let table = catalog.table_by_id(bound.table).cloned().ok_or_else(|| gateway::redefined(&bound.alias))?;
+        let table = written(catalog, bound.table).ok_or_else(|| gateway::redefined(&bound.alias))?;
         let privilege = |right: &Right| match right {
             Right::Select => Privilege::Select,
             Right::Insert => Privilege::Insert,
@@ -218,12 +227,18 @@ impl Target {
     /// # Errors
     /// Of the locks.
     pub async fn lock(&self, session: &mut Session, mode: Mode) -> Result<()> {
-        if !self.views.is_empty() {
-            let views = self.views.iter().map(|view| (*view, mode)).collect::<Vec<_>>();
+        let is_view = self.table.has_instead_triggers();
+        if is_view || !self.views.is_empty() {
+            let views = self
+                .views
+                .iter()
+                .chain(is_view.then_some(&self.table.id))
+                .map(|view| (*view, mode))
+                .collect::<Vec<_>>();
             session.lock(&views).await?;
             session.look_anew().await?;
         }
-        session.lock_for_rows(&self.table, mode).await
+        if is_view { Ok(()) } else { session.lock_for_rows(&self.table, mode).await }
     }
 
     /// Each time the statement runs: rights may have changed, and its plan may have been another role's.
@@ -295,6 +310,9 @@ impl Target {
 
     /// As `own`, for a query that needs `only` some rows.
     pub(crate) async fn own_within(&self, session: &mut Session, only: Vec<Narrowing>) -> Result<LocalRelations> {
+        if self.table.has_instead_triggers() {
+            return Ok(Vec::new());
+        }
         let catalog = session.catalog().await;
         let (name, all) = self.relation(&catalog, only);
         let Some(policies) = self.policies(session, &catalog)? else { return Ok(vec![(name, all)]) };

@@ -18,6 +18,7 @@ use gateway::Transaction;
 use gateway::ingest::{Addresses, RowSet};
 use proto::upsert::{ColumnRule, Overwrite};
 use proto::{Result, Shortcut, TableId, WriteKind};
+use resources::Spool;
 use service::RowStream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,6 +64,8 @@ enum Staging {
     /// They replace the rows that the nodes find with their keys.
     Overwriting(Overwrite),
     Buffered(Box<ChangeBuffer>),
+    /// The triggers of a view have taken them. The spool is empty, and serves as a pattern.
+    Nowhere(Spool),
 }
 
 impl Writer {
@@ -119,7 +122,9 @@ impl Writer {
         }
         let see_earlier_rows = self.triggers().any(Triggers::see_earlier_rows);
         self.stages_each = see_earlier_rows;
-        if self.is_merge || events.iter().any(|event| event.writing != Writing::Insert) {
+        if self.table.has_instead_triggers() {
+            (self.staging, self.stages_each) = (Staging::Nowhere(session.spool()), false);
+        } else if self.is_merge || events.iter().any(|event| event.writing != Writing::Insert) {
             let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
             let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
             self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
@@ -184,7 +189,11 @@ impl Writer {
 
     /// As [`ChangeBuffer::input`].
     pub(crate) async fn input(&self, rows: RowStream) -> Result<RowStream> {
-        if let Staging::Buffered(buffer) = &self.staging { buffer.input(rows).await } else { Ok(rows) }
+        match &self.staging {
+            Staging::Buffered(buffer) => buffer.input(rows).await,
+            Staging::Nowhere(empty) => Ok(empty.new_empty().filled(rows).await?.batches().into_stream()),
+            Staging::Direct | Staging::Overwriting(_) => Ok(rows),
+        }
     }
 
     fn triggers(&self) -> impl Iterator<Item = &Triggers> {
@@ -371,6 +380,7 @@ impl Writer {
         let added = |rows: Changes| rows.new.expect("removals are buffered");
         self.needs_flush = self.table.checks_keys();
         match &mut self.staging {
+            Staging::Nowhere(_) => Ok(()),
             Staging::Direct => transaction.write(&self.table, added(rows)).await.map(drop),
             Staging::Overwriting(overwrite) => transaction.upsert(&self.table, added(rows), overwrite).await.map(drop),
             Staging::Buffered(buffer) => {

@@ -19,6 +19,7 @@ pub struct KeyPlan {
     surroundings: Surroundings,
     fields: Vec<Field>,
     types: Vec<PgType>,
+    has_equal_nulls: bool,
 }
 
 impl KeyPlan {
@@ -45,7 +46,13 @@ impl KeyPlan {
             field.with_metadata(metadata)
         });
         let types = values.into_iter().map(|value| value.ty).collect();
-        Ok(KeyPlan { evaluator, surroundings: Surroundings::alone(&settings), fields: fields.collect(), types })
+        Ok(KeyPlan {
+            evaluator,
+            surroundings: Surroundings::alone(&settings),
+            fields: fields.collect(),
+            types,
+            has_equal_nulls: key.has_equal_nulls,
+        })
     }
 
     /// The stored columns, as they are sent to the nodes.
@@ -60,7 +67,8 @@ impl KeyPlan {
     pub fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let values = self.evaluator.evaluate(rows, &self.surroundings)?;
         let stored = self.types.iter().zip(&values).zip(&self.fields).map(|((ty, values), field)| {
-            match ty.has_key_text() && field.data_type().is_string() {
+            match (self.has_equal_nulls || ty.has_key_text()) && field.data_type().is_string() {
+                true if self.has_equal_nulls => key_texts(ty, values).map(|texts| with_null_as_text(&texts)),
                 true => key_texts(ty, values),
                 false => key_array(ty, &ty.folded(values)),
             }
@@ -111,6 +119,15 @@ fn key_texts(ty: &PgType, values: &ArrayRef) -> Result<ArrayRef> {
     };
     let texts = (0..values.len()).map(|row| values.is_valid(row).then(|| text(row)).transpose());
     Ok(Arc::new(texts.collect::<Result<StringArray>>()?))
+}
+
+/// Errors show these texts. They are part of the stored format too.
+fn with_null_as_text(texts: &ArrayRef) -> ArrayRef {
+    Arc::new(StringArray::from_iter_values(texts.as_string::<i32>().iter().map(|text| match text {
+        None => "null".to_owned(),
+        Some(text) if text.trim_start_matches('\\') == "null" => format!("\\{text}"),
+        Some(text) => text.to_owned(),
+    })))
 }
 
 /// Removes the trailing zeros of each fraction that is not within a JSON string.

@@ -105,6 +105,11 @@ pub trait Catalog {
         false
     }
 
+    /// Whether the database has created any extension in this schema.
+    fn holds_extensions(&self, _schema: &str) -> bool {
+        false
+    }
+
     /// As [`Catalog::routines`], for users' operators.
     ///
     /// # Errors

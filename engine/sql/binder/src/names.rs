@@ -66,7 +66,7 @@ impl Binder<'_> {
             return found.domain.name;
         }
         match self.data_type(written) {
-            Ok(ty) if written.keyword() != Some("jsonpath") => ty.innermost().0.internal_name(),
+            Ok(ty) => ty.innermost().0.internal_name(),
             _ => written.name.last().value.clone(),
         }
     }

@@ -295,7 +295,13 @@ impl Binder<'_> {
     /// `42P01` when no FROM has it.
     pub(crate) fn relation_named(&self, parts: Vec<String>) -> Result<&NamedRelation> {
         let (schema, name) = self.qualified(parts)?;
-        let missing = || errors::undefined_table(format!("missing FROM-clause entry for table \"{name}\""));
+        let missing = || match name.as_str() {
+            "old" | "new" if self.levels.iter().any(|level| matches!(level.clause, Clause::Returning)) => {
+                proto::Error::unsupported("RETURNING old or new")
+                    .hint("Join the table to itself in FROM to read the old row.")
+            }
+            _ => errors::undefined_table(format!("missing FROM-clause entry for table \"{name}\"")),
+        };
         self.find_relation(schema.as_deref(), &name)?.ok_or_else(missing)
     }
 

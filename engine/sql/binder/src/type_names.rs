@@ -60,9 +60,9 @@ pub fn user_type_name(written: &TypeName) -> Option<&QualifiedName> {
 /// The type that stands in for one of which only the catalogs have values. No table can have a column of it.
 fn catalog_type(schema: Option<&str>, name: &str) -> Option<PgType> {
     Some(match (schema.unwrap_or("pg_catalog"), name) {
-        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "xid8") => PgType::Text,
+        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "regdictionary" | "xid8") => PgType::Text,
         ("pg_catalog", "cid") => PgType::Xid,
-        ("pg_catalog", "regcollation" | "regconfig" | "regdictionary" | "regoper" | "regoperator") => PgType::Oid,
+        ("pg_catalog", "regcollation" | "regoper" | "regoperator") => PgType::Oid,
         ("information_schema", "sql_identifier") => PgType::Name,
         ("information_schema", "cardinal_number") => PgType::Int4,
         ("information_schema", "character_data") => PgType::Varchar(None),
@@ -124,7 +124,6 @@ fn named(written: &TypeName) -> Result<PgType> {
     let bare = lower.split_once(".pg_catalog.").map_or(lower.trim_start_matches("pg_catalog."), |(_, name)| name);
     let plain = match bare {
         "nvarchar" => "varchar",
-        "jsonpath" => "text",
         other => other,
     };
     let unquoted = if plain == "\"char\"" { plain.to_owned() } else { plain.replace('"', "") };

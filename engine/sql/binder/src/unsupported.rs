@@ -5,9 +5,8 @@ use proto::{Error, SqlState};
 /// Each hint, with the names of the types and functions that it is for.
 const HINTS: &[(&str, &str)] = &[
     (
-        "Full-text search is not supported. Use ILIKE or a regular expression.",
-        "tsquery tsvector array_to_tsvector json_to_tsvector jsonb_to_tsvector phraseto_tsquery plainto_tsquery \
-         setweight to_tsquery to_tsvector ts_headline ts_rank ts_rank_cd websearch_to_tsquery",
+        "This part of text search is not supported. tsvector_to_array lists lexemes, and a generated column keeps a tsvector up to date.",
+        "querytree ts_debug ts_lexize ts_parse ts_rewrite ts_stat tsvector_update_trigger tsvector_update_trigger_column",
     ),
     (
         "Of the geometric types, only point is supported. Use points, or the extension cube.",
@@ -48,6 +47,10 @@ pub fn no_type(name: &str) -> Error {
 }
 
 pub(crate) fn with_hint(error: Error, name: &str) -> Error {
+    if matches!(name, "json_value" | "json_query" | "json_exists" | "json_arrayagg") {
+        return Error::unsupported(name.to_ascii_uppercase())
+            .hint("Use jsonb_path_query_first, jsonb_path_exists or json_agg.");
+    }
     match HINTS.iter().find(|(_, names)| names.split(' ').any(|own| own == name)) {
         Some((hint, _)) => error.hint(*hint),
         None => error,

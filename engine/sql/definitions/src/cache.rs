@@ -46,13 +46,14 @@ impl Settings {
             decimal_extract,
             similarity_thresholds,
             shortcuts,
+            reported_versions,
             shuffle,
             aggregates,
             parallelism,
             // Functions keep the pool in which they reserve their results.
             quota,
         } = self;
-        let names = (database, user, search_path, builtins_only);
+        let names = (database, user, search_path, builtins_only, reported_versions);
         let thresholds = similarity_thresholds.map(f64::to_bits);
         let binding = (time_zone, styles, row_security, is_replica, decimal_extract, thresholds, shortcuts, quota);
         let planning = (shuffle, aggregates, parallelism);

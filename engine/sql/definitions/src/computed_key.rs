@@ -24,6 +24,9 @@ pub struct ComputedKey {
     /// values have `SS` for `ß`, and so must those of new rows, until it is rebuilt.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_simple_case: bool,
+    /// Each value is stored as a text, and NULL has one too. The column of the condition stays as it is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_equal_nulls: bool,
     /// The table's columns that the stored ones are computed from.
     pub reads: Vec<ColumnId>,
     /// The key's columns whose folded forms are stored.
@@ -71,7 +74,7 @@ impl ComputedKey {
         values.extend(self.folded.iter().map(|id| column(tree::StoredColumn::of(*id))));
         let finished = values.into_iter().zip(&self.stored).map(|(mut value, (_, ty))| {
             // An earlier release may have given the expression another type.
-            if value.ty != *ty && !(value.ty.has_key_text() && *ty == PgType::Text) {
+            if value.ty != *ty && !((self.has_equal_nulls || value.ty.has_key_text()) && *ty == PgType::Text) {
                 value = Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment));
             }
             // An expression must not fail for a row that the condition leaves out.

@@ -149,6 +149,9 @@ pub struct IndexDef {
     /// Of an exclusion constraint that is `DEFERRABLE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deferral: Option<Deferral>,
+    /// As in [`KeyDef`], if it describes a unique index.
+    #[serde(skip)]
+    pub has_equal_nulls: bool,
 }
 
 /// The order and the collation of an index's item. Segments always ascend, so only the system catalogs read them.
@@ -181,6 +184,7 @@ impl IndexDef {
             exclusion: Vec::new(),
             trigram_items: Vec::new(),
             deferral: None,
+            has_equal_nulls: false,
         }
     }
 
@@ -196,6 +200,7 @@ impl IndexDef {
             condition: _,
             trigram_items: _,
             deferral: _,
+            has_equal_nulls: _,
         } = self;
         (!exclusion.is_empty()).then_some(Constraint::Exclusion(self))
     }

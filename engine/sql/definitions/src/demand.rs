@@ -75,6 +75,7 @@ impl TableDef {
 
 fn of_column(column: &ColumnDef) -> Option<Demand<'_>> {
     let ColumnDef {
+        not_null_name: _,
         source,
         id: _,
         name: _,

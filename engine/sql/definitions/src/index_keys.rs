@@ -53,6 +53,12 @@ impl TableDef {
                 )
                 .then_some(IndexKey { column, terms: IndexTerms::Trigrams })
             }
+            ("gin" | "gist", IndexItem::Column { column, .. })
+                if self.column_by_id(*column)?.ty == PgType::TsVector =>
+            {
+                Some(IndexKey { column: *column, terms: IndexTerms::Lexemes(None) })
+            }
+            ("gin" | "gist", IndexItem::Expression(stored)) => lexemes_key(stored),
             ("gin", IndexItem::Column { column, .. }) => self.jsonb_key(*column, IndexTerms::Scalars),
             ("btree" | "hash" | "bloom", IndexItem::Column { column, .. }) => self.value_key(*column),
             ("btree" | "hash" | "bloom", IndexItem::Expression(stored)) => {
@@ -79,6 +85,24 @@ impl TableDef {
 
     fn jsonb_key(&self, column: ColumnId, terms: IndexTerms) -> Option<IndexKey> {
         (self.column_by_id(column)?.ty == PgType::Jsonb).then_some(IndexKey { column, terms })
+    }
+}
+
+/// That of `to_tsvector('english', column)`, also with `coalesce` around the column.
+fn lexemes_key(stored: &Stored) -> Option<IndexKey> {
+    let ExprKind::Call(call) = &stored.expr().ok()?.kind else { return None };
+    let ("to_tsvector", [configuration, text]) = (call.function.implementation, &call.args[..]) else { return None };
+    let ExprKind::Constant(Constant::Text(name)) = &configuration.kind else { return None };
+    Some(IndexKey { column: text_column(stored, text)?, terms: IndexTerms::Lexemes(Some(name.clone())) })
+}
+
+fn text_column(stored: &Stored, expr: &Expr) -> Option<ColumnId> {
+    match &expr.kind {
+        _ if !matches!(expr.ty, PgType::Text | PgType::Varchar(_)) => None,
+        ExprKind::Parameter(at) => Some(stored.columns().get(*at)?.id),
+        ExprKind::Cast(value, _) => text_column(stored, value),
+        ExprKind::Call(call) if call.function.implementation == "coalesce" => text_column(stored, call.args.first()?),
+        _ => None,
     }
 }
 

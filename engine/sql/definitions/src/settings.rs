@@ -45,6 +45,8 @@ pub struct Settings {
     pub decimal_extract: bool,
     /// Those of `pg_trgm`, for `%`, `<%` and `<<%`.
     pub similarity_thresholds: [f64; 3],
+    /// Those of PostgreSQL and TimescaleDB, as numbers. They only keep cached answers of the catalogs apart.
+    pub reported_versions: [u32; 2],
     pub shortcuts: Shortcuts,
     /// `seriatim.shuffle`: whether data nodes may send each other rows of a join.
     pub shuffle: Shuffling,
@@ -78,6 +80,7 @@ impl Default for Settings {
             row_security: true,
             is_replica: false,
             decimal_extract: false,
+            reported_versions: [0; 2],
             similarity_thresholds: proto::data_node::SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),
             shuffle: Shuffling::default(),

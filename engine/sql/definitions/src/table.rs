@@ -19,6 +19,9 @@ pub struct ColumnDef {
     pub name: String,
     pub ty: PgType,
     pub nullable: bool,
+    /// The name of its `NOT NULL` constraint, unless that has the usual one.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    pub not_null_name: Option<String>,
     /// It has the column's type.
     pub default: Option<Stored>,
     /// What rows written before `ADD COLUMN … DEFAULT constant` hold, in the type's text form.
@@ -63,6 +66,7 @@ impl ColumnDef {
             name: name.into(),
             ty,
             nullable: true,
+            not_null_name: None,
             default: None,
             missing: None,
             comment: None,
@@ -116,6 +120,9 @@ pub struct KeyDef {
     /// As [`IndexDef::sorting`], for a unique index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sorting: Vec<Sorting>,
+    /// `NULLS NOT DISTINCT`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not", deserialize_with = "proto::version::added_field")]
+    pub has_equal_nulls: bool,
 }
 
 impl KeyDef {
@@ -127,7 +134,12 @@ impl KeyDef {
     /// What one with an expression or a condition was asked to be.
     pub fn index(&self) -> Option<IndexDef> {
         let ComputedKey { items, condition, .. } = self.computed.clone().filter(|_| !self.is_over_columns())?;
-        Some(IndexDef { condition, sorting: self.sorting.clone(), ..IndexDef::new(self.oid, self.name.clone(), items) })
+        Some(IndexDef {
+            condition,
+            has_equal_nulls: self.has_equal_nulls,
+            sorting: self.sorting.clone(),
+            ..IndexDef::new(self.oid, self.name.clone(), items)
+        })
     }
 }
 
@@ -151,6 +163,9 @@ pub struct ForeignKeyDef {
     /// In the order of `columns`.
     pub referenced: Vec<ColumnId>,
     pub on_delete: ReferenceAction,
+    /// The columns that `ON DELETE SET NULL` or `SET DEFAULT` sets. Without any, it sets all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "proto::version::added_field")]
+    pub set_on_delete: Vec<ColumnId>,
     pub on_update: ReferenceAction,
     /// `INITIALLY DEFERRED`: looked after when the transaction commits.
     pub deferred: bool,
@@ -243,6 +258,11 @@ impl PartialEq for KnownSchema {
 }
 
 impl TableDef {
+    /// Whether it describes a view whose triggers take the rows that are written.
+    pub fn has_instead_triggers(&self) -> bool {
+        self.triggers.iter().any(|trigger| trigger.instead)
+    }
+
     /// A plain table without columns.
     pub fn new(id: TableId, database: &str, schema: &str, name: &str, owner: &str) -> TableDef {
         TableDef {

@@ -38,6 +38,19 @@ pub struct TriggerDef {
     pub new_table: Option<String>,
     #[serde(default)]
     pub firing: Firing,
+    /// Only a constraint trigger has it.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    pub constraint: Option<TriggerTiming>,
+    /// INSTEAD OF, on a view. It runs like a BEFORE trigger of rows, and the rows are not stored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub instead: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TriggerTiming {
+    NotDeferrable,
+    InitiallyImmediate,
+    InitiallyDeferred,
 }
 
 /// The values of `session_replication_role` under which a trigger fires.
@@ -51,6 +64,20 @@ pub enum Firing {
 }
 
 impl TriggerDef {
+    pub fn timing(&self) -> &'static str {
+        match (self.instead, self.after) {
+            (true, _) => "INSTEAD OF",
+            (false, true) => "AFTER",
+            (false, false) => "BEFORE",
+        }
+    }
+
+    /// The commands that write rows and fire it.
+    pub fn commands(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let all = [(self.on_insert, "INSERT"), (self.on_delete, "DELETE"), (self.on_update, "UPDATE")];
+        all.into_iter().filter(|(fires, _)| *fires).map(|(_, command)| command)
+    }
+
     pub fn is_enabled(&self, replication_role: &str) -> bool {
         match self.firing {
             Firing::Origin => replication_role != "replica",
@@ -58,6 +85,13 @@ impl TriggerDef {
             Firing::Always => true,
             Firing::Disabled => false,
         }
+    }
+
+    /// Whether it is `INITIALLY DEFERRED`. `None` unless it is deferrable.
+    pub fn is_deferred(&self) -> Option<bool> {
+        self.constraint
+            .filter(|own| *own != TriggerTiming::NotDeferrable)
+            .map(|own| own == TriggerTiming::InitiallyDeferred)
     }
 
     pub fn has_transition_tables(&self) -> bool {

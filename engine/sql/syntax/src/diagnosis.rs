@@ -90,7 +90,10 @@ mod tests {
         for (sql, feature) in [
             ("create or replace rule r as on insert to t do (notify a; notify b); select 1", "CREATE RULE"),
             ("COMMENT ON EVENT TRIGGER e IS NULL", "COMMENT ON EVENT TRIGGER"),
-            ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END", "BEGIN ATOMIC"),
+            (
+                "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN xmlelement(NAME a) END; END",
+                "XML",
+            ),
             ("SELECT -1, (SELECT xmlelement(NAME a)) FROM t QUALIFY true", "XML"),
             ("ALTER TABLE t ADD a int, NOT OF", "a table OF a type"),
             ("SELECT ROW(1) *< ROW(2)", "this operator"),

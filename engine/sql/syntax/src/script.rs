@@ -69,7 +69,7 @@ fn tokens_beside<'a>(sql: &'a str, mut rows: Option<&mut LeadingRows>) -> Result
             (Kind::String, _) if has_nul && token.text.contains('\0') => {
                 ("invalid Unicode escape value".to_owned(), token.start)
             }
-            // `0b101` is no 0 with the label `b101`. A keyword may follow a number at once, as before PostgreSQL 15.
+            // `0b102` is no 0 with the label `b102`. A keyword may follow a number at once, as before PostgreSQL 15.
             (Kind::Word, Some(number @ &Token { kind: Kind::Number, text, start }))
                 if number.end() == token.start && !is_keyword(token.text) && !was_keyword(token.text) =>
             {

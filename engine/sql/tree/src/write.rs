@@ -32,6 +32,8 @@ pub struct Target {
     pub alias: String,
     /// The views through which it is written, the outermost first. Each reaches the next with the rights of its owner.
     pub views: Vec<TableId>,
+    /// `table` is itself a view, whose INSTEAD OF triggers take the rows. These have no addresses.
+    pub is_view: bool,
     /// The table's columns, in its order, as the statement's expressions read them.
     pub columns: Vec<Column>,
     /// Chunk, part and row: where a stored row is.
@@ -109,8 +111,22 @@ impl RelationName {
 impl Target {
     /// The stored rows with their addresses.
     pub fn source(&self) -> FromItem {
-        let columns = self.columns.iter().chain(&self.address).cloned().collect();
-        FromItem::relation(&self.alias, RelationName::Target(self.table), columns)
+        self.source_as(self.scanned())
+    }
+
+    /// As `source`, with other columns in the places of `scanned`.
+    pub fn source_as(&self, columns: Vec<Column>) -> FromItem {
+        let name = if self.is_view { RelationName::unchecked(self.table) } else { RelationName::Target(self.table) };
+        FromItem::relation(&self.alias, name, columns)
+    }
+
+    pub fn scanned(&self) -> Vec<Column> {
+        self.columns.iter().chain(self.address.iter().filter(|_| !self.is_view)).cloned().collect()
+    }
+
+    /// Whether the statement names a table, and not a view.
+    pub fn names_table(&self) -> bool {
+        self.views.is_empty() && !self.is_view
     }
 }
 

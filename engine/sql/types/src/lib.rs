@@ -55,6 +55,7 @@ pub use json::access::{
 };
 pub use json::edit::{Edit, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented};
 pub use json::jsonb::{jsonb_concat, jsonb_delete, jsonb_key};
+pub use json::path as json_path;
 pub use json::value::JsonValue;
 pub use json::{check_json, json_quoted, normalize_jsonb};
 pub use pg_type::money::{money_text, parse_money};

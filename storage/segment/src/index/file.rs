@@ -58,12 +58,11 @@ pub struct PageIndex {
 
 /// The name depends on the segment's checksum, because a crash can give the segment's number to other rows.
 pub fn index_file_name(chunk: ReplicaId, record: &SegmentRecord, key: &IndexKey) -> String {
+    let (major, minor, _) = char::UNICODE_VERSION;
     let version = match key.terms {
         // A later Unicode may give a letter another case.
-        IndexTerms::Caseless | IndexTerms::Trigrams => {
-            let (major, minor, _) = char::UNICODE_VERSION;
-            u32::from_be_bytes([major, minor, 0, 0]) + VERSION
-        }
+        IndexTerms::Caseless | IndexTerms::Trigrams => u32::from_be_bytes([major, minor, 0, 0]) + VERSION,
+        IndexTerms::Lexemes(_) => u32::from_be_bytes([major, minor, textsearch::LEXEMES_VERSION, 0]) + VERSION,
         _ if is_sorted_key(record, key) => SORTED_KEY_VERSION,
         _ => VERSION,
     };

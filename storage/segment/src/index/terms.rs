@@ -10,6 +10,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use proto::letter_case::caseless;
 use proto::{IndexTerms, JsonCondition, PredicateKind, TextCondition, jsonb};
 use std::sync::Arc;
+use textsearch::{Configuration, Vector};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Scalars inside more objects and arrays are neither kept nor looked up.
@@ -48,6 +49,11 @@ impl Lookup {
                 let texts = keys.as_texts()?.iter().flatten().take(ALTERNATIVES_MAX + 1).map(str::to_owned).collect();
                 Lookup::of_text(terms, &TextCondition { texts, patterns: Vec::new() })
             }
+            (IndexTerms::Lexemes(configuration), PredicateKind::Test(test)) => {
+                let wanted = test.lexemes().filter(|wanted| wanted.configuration == *configuration)?;
+                let hashes = |all: &Vec<String>| all.iter().map(|lexeme| xxh3_64(lexeme.as_bytes())).collect();
+                Some(Lookup::All(wanted.alternatives.iter().map(hashes).collect()))
+            }
             (_, PredicateKind::Test(test)) => Lookup::of_json(terms, test.json()?),
             _ => None,
         }
@@ -67,7 +73,7 @@ impl Lookup {
     fn of_json(terms: &IndexTerms, condition: &JsonCondition) -> Option<Lookup> {
         let is_scalar = |text: &str| !text.starts_with(['{', '[']);
         match (terms, condition) {
-            (IndexTerms::Value | IndexTerms::Caseless | IndexTerms::Trigrams, _) => None,
+            (IndexTerms::Value | IndexTerms::Caseless | IndexTerms::Trigrams | IndexTerms::Lexemes(_), _) => None,
             (_, JsonCondition::Member { path, texts }) => {
                 let is_kept = match terms {
                     IndexTerms::Member(own) => own == path,
@@ -108,6 +114,19 @@ pub(super) fn of_values(terms: &IndexTerms, values: &ArrayRef, add: &mut impl Fn
         IndexTerms::Caseless => texts.map(of_caseless).for_each(add),
         IndexTerms::Trigrams => {
             texts.collect::<foldhash::HashSet<_>>().into_iter().for_each(|text| grams::of_text(text, add))
+        }
+        IndexTerms::Lexemes(Some(configuration)) => {
+            let (configuration, distinct) =
+                (Configuration::parse(configuration).ok()?, texts.collect::<foldhash::HashSet<_>>());
+            distinct
+                .into_iter()
+                .flat_map(|text| configuration.lexemes(text))
+                .for_each(|(lexeme, _)| add(xxh3_64(lexeme.as_bytes())));
+        }
+        IndexTerms::Lexemes(None) => {
+            for text in texts {
+                Vector::parse(text).ok()?.lexemes().for_each(|lexeme| add(xxh3_64(lexeme.as_bytes())));
+            }
         }
         IndexTerms::Scalars => texts.for_each(|document| of_scalars(document, 0, 0, add)),
     }

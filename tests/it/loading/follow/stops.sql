@@ -35,7 +35,7 @@ ALTER TYPE mood RENAME VALUE 'fine' TO 'good';
 \here ALTER TYPE mood RENAME VALUE 'fine' TO 'good'
 \follow --skip skipped
 \equal
-\same SELECT conname FROM pg_constraint WHERE conrelid = 'items'::regclass
+\same SELECT conname FROM pg_constraint WHERE conrelid = 'items'::regclass AND contype <> 'n'
 
 -- Labels are swapped and swapped back. The stream has those of the time in between.
 CREATE TYPE side AS ENUM ('left', 'right');

@@ -23,7 +23,7 @@ const SECTIONS: [(&str, &str); 7] = [
     ("Partition key", "SELECT pg_catalog.pg_get_partkeydef(oid) FROM pg_catalog.pg_class WHERE oid = $oid AND relkind = 'p'"),
     (
         "Constraints",
-        "SELECT conname || ' ' || pg_catalog.pg_get_constraintdef(oid) FROM pg_catalog.pg_constraint WHERE conrelid = $oid ORDER BY 1",
+        "SELECT conname || ' ' || pg_catalog.pg_get_constraintdef(oid) FROM pg_catalog.pg_constraint WHERE conrelid = $oid AND contype <> 'n' ORDER BY 1",
     ),
     // `btree` is only what PostgreSQL's clients expect an ordinary index to be called.
     (

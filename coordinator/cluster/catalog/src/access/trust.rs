@@ -51,7 +51,9 @@ impl CatalogState {
     /// `42501` for a stranger's relation, and for a table whose code must not run as this role.
     pub fn check_trusted_target(&self, role: &str, relation: Relation<'_>) -> Result<()> {
         self.check_trusted(role, relation, || {
-            let Relation::Table(table) = relation else { return false };
+            let Relation::Table(table) = relation else {
+                return matches!(relation, Relation::View(view) if !view.triggers.is_empty());
+            };
             let reaches_other_tables = table.is_partitioned() || !table.referenced_by.is_empty();
             reaches_other_tables
                 || !table.triggers.is_empty()

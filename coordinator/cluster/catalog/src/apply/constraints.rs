@@ -33,7 +33,7 @@ impl CatalogState {
             C::AddForeignKey { table, key } => {
                 self.existing_table(*table)?;
                 if self.existing_table(key.references)?.hypertable.is_some() {
-                    return Err(errors::changed_meanwhile("the table that the key refers to"));
+                    self.check_keys_to_hypertables()?;
                 }
                 self.edit_table(key.references)?.referenced_by.insert(*table);
                 self.edit_table(*table)?.foreign_keys.push(key.clone());
@@ -71,7 +71,7 @@ impl CatalogState {
                 Ok(())
             }
             C::AddTrigger { table, trigger } => {
-                let triggers = &mut self.edit_table(*table)?.triggers;
+                let triggers = self.edit_triggers(*table)?;
                 triggers.retain(|other| other.name != trigger.name);
                 triggers.push(trigger.clone());
                 // They fire in the order of their names.
@@ -80,7 +80,7 @@ impl CatalogState {
                 Ok(())
             }
             C::DropTrigger { table, trigger } => {
-                self.edit_table(*table)?.triggers.retain(|other| other.name != *trigger);
+                self.edit_triggers(*table)?.retain(|other| other.name != *trigger);
                 Ok(())
             }
             C::SetDisabledKeys { table, keys } => {
@@ -93,6 +93,22 @@ impl CatalogState {
             }
             _ => unreachable!("apply takes every other change"),
         }
+    }
+
+    pub(crate) fn check_keys_to_hypertables(&self) -> Result<()> {
+        const KEYS_TO_HYPERTABLES_VERSION: u32 = 25;
+        self.check_version(KEYS_TO_HYPERTABLES_VERSION, "a foreign key to a hypertable")
+    }
+
+    /// Dropping a chunk reads no rows, so it cannot know whether others refer to them.
+    ///
+    /// # Errors
+    /// `2BP01` if a foreign key refers to the hypertable.
+    pub fn check_chunks_droppable(&self, table: TableId) -> Result<()> {
+        let Some((other, key)) = self.keys_referring_to(table).next() else { return Ok(()) };
+        let what = format!("a chunk of table {}", self.existing_table(table)?.name);
+        let detail = format!("constraint {} on table {} depends on {what}", key.name, other.name);
+        Err(errors::still_needed(&what, detail).hint("Remove the rows with DELETE, or drop the constraint."))
     }
 
     fn check_index_name(&self, table: &TableDef, name: &str) -> Result<()> {

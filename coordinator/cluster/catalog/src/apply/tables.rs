@@ -152,6 +152,14 @@ impl CatalogState {
         table.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
     }
 
+    /// Those of a table or a view.
+    pub(super) fn edit_triggers(&mut self, id: TableId) -> Result<&mut Vec<definitions::TriggerDef>> {
+        match self.views.contains_key(&id) {
+            true => Ok(&mut self.edit_view(id)?.triggers),
+            false => Ok(&mut self.edit_table(id)?.triggers),
+        }
+    }
+
     fn edit_view(&mut self, id: TableId) -> Result<&mut ViewDef> {
         let view = self.views.get_mut(&id);
         view.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
@@ -308,9 +316,17 @@ impl CatalogState {
     }
 
     fn alter_column(&mut self, table: TableId, id: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
+        if alteration.nullable == Some(true)
+            && let Some(key) = self.existing_table(table)?.keys.iter().find(|key| key.needs_values_in(id))
+        {
+            return Err(Error::unsupported("DROP NOT NULL for a time in a key with NULLS NOT DISTINCT")
+                .hint(format!("Drop \"{}\" first, and add it again afterwards.", key.name)));
+        }
         let has_rows = alteration.ty.is_some() && self.has_chunks(self.root_of(table));
         let column = self.edit_column(table, id)?;
         column.nullable = alteration.nullable.unwrap_or(column.nullable);
+        column.not_null_name =
+            alteration.not_null_name.clone().or(column.not_null_name.take()).filter(|_| !column.nullable);
         column.domain = alteration.domain.unwrap_or(column.domain);
         if let Some(default) = &alteration.default {
             column.default.clone_from(default);
@@ -348,9 +364,7 @@ impl CatalogState {
             return Err(Error::new(SqlState::HYPERTABLE_EXISTS, text));
         }
         if !table.referenced_by.is_empty() {
-            let text = format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", table.name);
-            let hint = "Remove all FOREIGN KEY constraints to the table before it becomes a hypertable.";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
+            self.check_keys_to_hypertables()?;
         }
         if !self.chunks(id).is_empty() {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
@@ -385,7 +399,8 @@ impl CatalogState {
             return Err(errors::changed_meanwhile(&format!("view \"{}\"", view.name)));
         }
         self.check_there(view.query.reads())?;
-        *self.edit_view(view.id)? = view.clone();
+        let triggers = earlier.triggers.clone();
+        *self.edit_view(view.id)? = ViewDef { triggers, ..view.clone() };
         Ok(())
     }
 

@@ -55,6 +55,8 @@ pub struct NodeAlteration {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ColumnAlteration {
     pub nullable: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    pub not_null_name: Option<String>,
     #[serde(default, with = "present")]
     pub default: Option<Option<Stored>>,
     pub ty: Option<PgType>,

@@ -1,6 +1,7 @@
 //! Copies the objects that are restored, with their new oids, names and nodes.
 
 use super::{Extraction, NAME_BYTES_MAX};
+use crate::objects::CronCommand;
 use crate::schema::expressions_mut;
 use crate::{
     Action, Call, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Publication,
@@ -63,6 +64,9 @@ impl Extraction<'_> {
         for table in &mut self.tables {
             self.taken.extend(oids_of_parts(table).map(|oid| *oid));
         }
+        let views = self.taken.iter().filter_map(|oid| backup.views.get(&TableId(*oid)));
+        let triggers = views.flat_map(|view| &view.triggers).map(|trigger| trigger.oid).collect::<Vec<_>>();
+        self.taken.extend(triggers);
         self.new.oids.extend(self.taken.iter().map(|oid| (*oid, numbers.oid())));
         for role in backup.roles() {
             self.new.oids.insert(role.oid, target.role(&role.name).map_or_else(|_| numbers.oid(), |now| now.oid));
@@ -234,6 +238,9 @@ impl Extraction<'_> {
         let (id, database) = (self.new.relation(former.id), self.selection.new_database.clone());
         let mut view = ViewDef { id, database, query: self.query(&former.query)?, ..former.clone() };
         view.columns.iter_mut().for_each(|column| self.column(column));
+        for trigger in &mut view.triggers {
+            (trigger.oid, trigger.function) = (self.new.oid(trigger.oid), self.new.oid(trigger.function));
+        }
         Ok(view)
     }
 
@@ -318,7 +325,9 @@ impl Extraction<'_> {
         let paused = if former.scheduled { self.target.paused(former, "a restore") } else { former.clone() };
         let mut job = Job { table: former.table.map(|id| self.new.relation(id)), ..paused };
         match &mut job.action {
-            Action::Call(Call { database, owner, .. }) | Action::Rules(RuleGroup { database, owner, .. })
+            Action::Call(Call { database, owner, .. })
+            | Action::Rules(RuleGroup { database, owner, .. })
+            | Action::Cron(CronCommand { database, owner, .. })
                 if self.selection.table.is_none() && *database == self.selection.database =>
             {
                 database.clone_from(&self.selection.new_database);

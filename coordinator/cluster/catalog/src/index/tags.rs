@@ -26,6 +26,7 @@ impl Tagged for TableDef {
             .chain(self.triggers.iter().map(|it| (it.oid, &it.name)))
             .chain(self.security.policies.iter().map(|it| (it.oid, &it.name)));
         parts.clone().for_each(|(oid, _)| add(Tag::Oid(oid)));
+        self.not_null_constraints().iter().for_each(|(_, name)| add(Tag::PartName(name)));
         for name in parts.map(|(_, name)| name).chain(self.default_indexes().iter().map(|(name, _)| name)) {
             add(Tag::PartName(name));
             add(Tag::Part(&self.database, &self.schema, name));
@@ -62,6 +63,7 @@ impl Tagged for ViewDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         used(self.query.dependencies(), add);
+        self.triggers.iter().flat_map(|trigger| [Tag::Oid(trigger.oid), Tag::Uses(trigger.function)]).for_each(add);
     }
 }
 
@@ -122,7 +124,11 @@ impl Tagged for Job {
             }
             Action::Backup(_) => add(Tag::Backup),
             Action::Rules(_) => add(Tag::Rules),
-            Action::Retention(_) | Action::Compression(_) | Action::Tiering(_) | Action::Refresh { .. } => {}
+            Action::Retention(_)
+            | Action::Compression(_)
+            | Action::Tiering(_)
+            | Action::Refresh { .. }
+            | Action::Cron(_) => {}
         }
     }
 }

@@ -12,6 +12,8 @@ const FUNCTIONS: &str = "_timescaledb_functions";
 /// The first cluster version whose servers all keep `Job::paused_by`.
 pub const PAUSED_BY_VERSION: u32 = 25;
 
+pub const CHUNKS_MAX_OPTION: &str = "maxchunks_to_compress";
+
 /// One about a table runs as its owner and goes with it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Job {
@@ -21,6 +23,9 @@ pub struct Job {
     pub name: Option<String>,
     pub table: Option<TableId>,
     pub action: Action,
+    /// Further keys in the configuration of a policy about chunks, with their values in JSON.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "proto::version::added_field")]
+    pub options: Vec<(String, String)>,
     pub schedule_interval: Span,
     /// Zero: without limit.
     pub max_runtime: Span,
@@ -51,6 +56,7 @@ impl Job {
             schedule_interval,
             retry_period,
             name: None,
+            options: Vec::new(),
             max_runtime: Span::default(),
             max_retries: -1,
             scheduled: true,
@@ -67,7 +73,8 @@ impl Job {
         match &self.action {
             Action::Call(Call { database, owner, .. })
             | Action::Backup(BackupPolicy { database, owner, .. })
-            | Action::Rules(RuleGroup { database, owner, .. }) => Some((database, owner)),
+            | Action::Rules(RuleGroup { database, owner, .. })
+            | Action::Cron(CronCommand { database, owner, .. }) => Some((database, owner)),
             _ => None,
         }
     }
@@ -76,13 +83,29 @@ impl Job {
     /// original, or page anybody. A user's procedure may do anything.
     pub fn is_unsafe_in_copy(&self) -> bool {
         match self.action {
-            Action::Retention(_) | Action::Call(_) | Action::Backup(_) | Action::Rules(_) => self.scheduled,
+            Action::Retention(_) | Action::Call(_) | Action::Backup(_) | Action::Rules(_) | Action::Cron(_) => {
+                self.scheduled
+            }
             Action::Compression(_) | Action::Refresh { .. } | Action::Tiering(_) => false,
         }
     }
 
     pub fn backup(&self) -> Option<&BackupPolicy> {
         if let Action::Backup(policy) = &self.action { Some(policy) } else { None }
+    }
+
+    pub fn cron(&self) -> Option<&CronCommand> {
+        if let Action::Cron(command) = &self.action { Some(command) } else { None }
+    }
+
+    /// How many chunks one run may take.
+    pub fn chunks_max(&self) -> usize {
+        let given = self
+            .options
+            .iter()
+            .find(|(key, _)| key == CHUNKS_MAX_OPTION)
+            .and_then(|(_, value)| value.trim_matches('"').parse().ok());
+        given.filter(|count| *count > 0).unwrap_or(usize::MAX)
     }
 
     pub fn rules(&self) -> Option<&RuleGroup> {
@@ -93,8 +116,8 @@ impl Job {
     pub fn config(&self, hypertable: u32) -> Option<String> {
         let (key, age) = match &self.action {
             Action::Call(call) => return call.config.clone(),
-            // Every role sees every job, but not every group.
-            Action::Rules(_) => return None,
+            // Every role sees every job, but not every group or command.
+            Action::Rules(_) | Action::Cron(_) => return None,
             Action::Backup(BackupPolicy { keep, name, encrypted, skip_unavailable: skips, .. }) => {
                 return Some(format!(
                     r#"{{"keep": {keep}, "name": "{name}", "encrypted": {encrypted}, "skip_unavailable": {skips}}}"#
@@ -102,13 +125,9 @@ impl Job {
             }
             Action::Refresh { start, end, options } => {
                 let [start, end] = [start, end].map(|age| age.map_or_else(|| "null".to_owned(), |age| age.json()));
-                let mut all =
+                let all =
                     vec![("start_offset", start), ("end_offset", end), ("mat_hypertable_id", hypertable.to_string())];
-                all.extend(options.iter().map(|(key, value)| (key.as_str(), value.clone())));
-                // The order of `jsonb`.
-                all.sort_by_key(|(key, _)| (key.len(), *key));
-                let all = all.iter().map(|(key, value)| format!("\"{key}\": {value}")).collect::<Vec<_>>();
-                return Some(format!("{{{}}}", all.join(", ")));
+                return Some(jsonb_object(all, options));
             }
             Action::Retention(age @ Age::SinceMade(_)) => ("drop_created_before", age),
             Action::Retention(age) => ("drop_after", age),
@@ -116,12 +135,7 @@ impl Job {
             Action::Compression(age) => ("compress_after", age),
             Action::Tiering(age) => ("move_after", age),
         };
-        let age = format!("\"{key}\": {}", age.json());
-        let hypertable = format!("\"hypertable_id\": {hypertable}");
-        Some(match key {
-            "drop_after" | "move_after" => format!("{{{age}, {hypertable}}}"),
-            _ => format!("{{{hypertable}, {age}}}"),
-        })
+        Some(jsonb_object(vec![(key, age.json()), ("hypertable_id", hypertable.to_string())], &self.options))
     }
 
     pub fn application_name(&self) -> String {
@@ -135,6 +149,7 @@ impl Job {
             Action::Refresh { .. } => format!("Refresh Continuous Aggregate Policy [{}]", self.id),
             Action::Backup(_) => format!("Backup Policy [{}]", self.id),
             Action::Rules(_) => format!("Rule Group [{}]", self.id),
+            Action::Cron(_) => format!("pg_cron [{}]", self.id),
             Action::Call(_) => format!("User-Defined Action [{}]", self.id),
         }
     }
@@ -149,6 +164,7 @@ impl Job {
             Action::Call(call) => (&call.schema, &call.name),
             Action::Backup(_) => ("seriatim", "policy_backup"),
             Action::Rules(_) => ("seriatim", "evaluate_rules"),
+            Action::Cron(_) => ("cron", "schedule"),
         }
     }
 
@@ -157,10 +173,17 @@ impl Job {
         let (schema, name) = self.procedure();
         match &self.action {
             Action::Call(call) => call.check.as_ref().map(|(schema, name)| (schema.as_str(), name.clone())),
-            Action::Backup(_) | Action::Rules(_) => None,
+            Action::Backup(_) | Action::Rules(_) | Action::Cron(_) => None,
             _ => Some((schema, format!("{name}_check"))),
         }
     }
+}
+
+fn jsonb_object<'a>(mut members: Vec<(&'a str, String)>, options: &'a [(String, String)]) -> String {
+    members.extend(options.iter().map(|(key, value)| (key.as_str(), value.clone())));
+    members.sort_by_key(|(key, _)| (key.len(), *key));
+    let members = members.iter().map(|(key, value)| format!("\"{key}\": {value}")).collect::<Vec<_>>();
+    format!("{{{}}}", members.join(", "))
 }
 
 impl crate::CatalogState {
@@ -187,6 +210,7 @@ impl crate::CatalogState {
             Action::Refresh { .. } => format!("refresh of {table}"),
             Action::Call(call) => format!("call of {}", call.name),
             Action::Backup(_) => "backup".to_owned(),
+            Action::Cron(_) => "command of pg_cron".to_owned(),
             Action::Rules(_) => "evaluation of rules".to_owned(),
         }
     }
@@ -204,6 +228,24 @@ pub struct BackupPolicy {
     pub keep: u32,
     pub encrypted: bool,
     pub skip_unavailable: bool,
+}
+
+/// SQL that runs on a schedule of `pg_cron`, which takes the place of the job's intervals.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct CronCommand {
+    /// The one that lists the job.
+    pub database: String,
+    /// Where it runs, if not there.
+    pub other_database: Option<String>,
+    pub owner: String,
+    pub schedule: String,
+    pub sql: String,
+}
+
+impl CronCommand {
+    pub fn runs_in(&self) -> &String {
+        self.other_database.as_ref().unwrap_or(&self.database)
+    }
 }
 
 /// A procedure or function of a user's, looked for by its name each time.
@@ -277,6 +319,7 @@ pub enum Action {
     Rules(RuleGroup),
     /// Queues the chunks that are older for the tier, and those that have changed there.
     Tiering(Age),
+    Cron(#[serde(deserialize_with = "proto::version::added_field")] CronCommand),
 }
 
 impl Action {
@@ -284,7 +327,7 @@ impl Action {
     pub fn age(&self) -> Option<Age> {
         match self {
             Action::Retention(age) | Action::Compression(age) | Action::Tiering(age) => Some(*age),
-            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) => None,
+            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } | Action::Rules(_) | Action::Cron(_) => None,
         }
     }
 

@@ -24,7 +24,10 @@ pub use databases::{Database, DefaultGrants, Extension, Schema};
 pub use functions::{ArgumentDef, FunctionDef};
 pub use gaps::GAPS_VERSION;
 pub(crate) use gaps::Gaps;
-pub use jobs::{Action, Age, BackupPolicy, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, PAUSED_BY_VERSION, Span};
+pub use jobs::{
+    Action, Age, BackupPolicy, CHUNKS_MAX_OPTION, Call, CronCommand, FIRST_USER_JOB, Job, JobRun, JobRuns,
+    PAUSED_BY_VERSION, Span,
+};
 pub use machines::{NodeDef, ServerDef, Servers, node_of_member};
 pub use memberships::HeldRoles;
 pub(crate) use memberships::{Reach, Roles};

@@ -1,10 +1,13 @@
 //! A view in the catalog.
 
 use definitions::view::{UnboundQuery, ViewQuery};
-use definitions::{ColumnDef, DateParsingContext};
+use definitions::{
+    ColumnDef, DateParsingContext, {TableDef, TriggerDef},
+};
 use proto::{ColumnId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tree::CheckOption;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -26,6 +29,17 @@ pub struct ViewDef {
     /// The options that were set, as `name=value`. Only the catalogs read them.
     pub options: Vec<String>,
     pub comment: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<TriggerDef>,
+}
+
+impl ViewDef {
+    /// Its columns and triggers, for the code that handles the triggers of tables.
+    pub fn as_table(&self) -> Arc<TableDef> {
+        let mut table = TableDef::new(self.id, &self.database, &self.schema, &self.name, &self.owner);
+        (table.columns, table.triggers) = (self.columns.clone(), self.triggers.clone());
+        Arc::new(table)
+    }
 }
 
 /// A view of any release: earlier ones have the fields of an [`UnboundQuery`] in the place of `query`.
@@ -45,6 +59,8 @@ struct AnyView {
     options: Option<Vec<String>>,
     check_option: Option<CheckOption>,
     comment: Option<String>,
+    #[serde(default, deserialize_with = "proto::version::added_field")]
+    triggers: Vec<TriggerDef>,
     #[serde(default)]
     sql: String,
     #[serde(default)]
@@ -80,6 +96,7 @@ impl From<AnyView> for ViewDef {
             check_option,
             options,
             comment,
+            triggers: view.triggers,
         }
     }
 }

@@ -25,6 +25,7 @@ fn tree() -> CatalogState {
         kind: KeyKind::Primary,
         columns,
         computed: None,
+        has_equal_nulls: false,
         orders: Vec::new(),
         sorting: Vec::new(),
     });

@@ -91,12 +91,25 @@ impl CatalogState {
         let domains = self.domains_with(object.tag()).filter_map(|domain| of_domain(domain, object));
         let derived = self.functions_with(object.tag()).filter(|def| object.is_among(&def.derived_from()));
         parts
+            .chain(self.triggers_of_views(object))
             .chain(domains)
             .chain(self.functions_of_rows(object))
             .chain(self.ranges_with_function(object))
             .chain(self.typed_parts(object))
             .chain(derived.map(|def| of_function(def)))
             .collect()
+    }
+
+    fn triggers_of_views(&self, object: Object) -> impl Iterator<Item = Dependent> {
+        self.views_with(object.tag()).flat_map(move |view| {
+            view.triggers.iter().filter(move |trigger| object == Object::Routine(trigger.function)).map(
+                move |trigger| Dependent {
+                    described: format!("trigger {} on view {}", trigger.name, view.name),
+                    is_automatic: false,
+                    removal: CatalogChange::DropTrigger { table: view.id, trigger: trigger.name.clone() },
+                },
+            )
+        })
     }
 
     /// The range types that have a function as their `SUBTYPE_DIFF`.

@@ -75,7 +75,7 @@ fn renumber_table(table: &mut TableDef, like: &TableDef, new: &dyn Fn(ColumnId) 
             ids.push(column);
         }
     }
-    ids.extend(table.foreign_keys.iter_mut().flat_map(|key| &mut key.columns));
+    ids.extend(table.foreign_keys.iter_mut().flat_map(|key| key.columns.iter_mut().chain(&mut key.set_on_delete)));
     ids.extend(table.triggers.iter_mut().flat_map(|trigger| &mut trigger.columns));
     ids.extend(table.publishing.memberships.iter_mut().flat_map(|own| &mut own.columns));
     for item in table.partition.scheme.iter_mut().flat_map(|scheme| &mut Arc::make_mut(scheme).key) {

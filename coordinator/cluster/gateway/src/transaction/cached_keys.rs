@@ -63,8 +63,9 @@ impl Transaction {
         }
     }
 
-    /// `None` for a table that has no rows of its own.
+    /// `None` for a table that has no rows of its own, and for a hypertable, whose replicas are too many to compare.
     fn basis_of(&self, table: &TableDef) -> Option<Basis> {
+        table.hypertable.is_none().then_some(())?;
         let replicas = self.view.chunks(table.id).iter().flat_map(|chunk| &chunk.replicas).map(|replica| {
             (replica.id, self.cluster.nodes.link(&replica.node).ok().and_then(|link| link.generation()))
         });

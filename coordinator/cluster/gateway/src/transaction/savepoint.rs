@@ -34,6 +34,15 @@ impl Transaction {
         Ok(Savepoint { sub: self.staging.open_sub()?, changes_count: self.changes.len() })
     }
 
+    /// A rollback removes the marks since its savepoint. By their number, a caller can make a log of its own follow rollbacks.
+    pub fn add_mark(&mut self) {
+        self.marks.push(self.staging.sub());
+    }
+
+    pub fn marks_count(&self) -> usize {
+        self.marks.len()
+    }
+
     /// Takes back everything that came after the savepoint, also what failed: the transaction goes on as it was there. Its
     /// snapshot stays.
     ///
@@ -53,6 +62,7 @@ impl Transaction {
         self.staging.discard(savepoint.sub).await?;
         self.unchecked.retain(|write| write.sub < savepoint.sub);
         self.deferred.retain(|write| write.sub < savepoint.sub);
+        self.marks.truncate(self.marks.partition_point(|sub| *sub < savepoint.sub));
         self.turns.clear();
         self.watches.rollback_to(savepoint.sub);
         self.rewrites.rollback_to(savepoint.sub);

@@ -70,6 +70,8 @@ pub struct Transaction {
     pub(crate) rewrites: Rewrites,
     /// Its writes to tables with exclusion constraints.
     pub(crate) unchecked: Vec<UncheckedWrite>,
+    /// See [`Transaction::add_mark`].
+    pub(crate) marks: Vec<proto::SubTxn>,
     /// These have passed all constraints but the deferred ones.
     pub(crate) deferred: Vec<UncheckedWrite>,
     pub(crate) notifications: Option<Notifications>,
@@ -131,6 +133,7 @@ impl Transaction {
             deferred_lock: None,
             ended: false,
             unchecked: Vec::new(),
+            marks: Vec::new(),
             deferred: Vec::new(),
             notifications: None,
             dropped: false,

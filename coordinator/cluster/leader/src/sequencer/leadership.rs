@@ -35,7 +35,8 @@ impl Sequencer {
         connector: Arc<dyn NodeConnector>,
     ) -> Result<Arc<Sequencer>> {
         if machine.catalog.cluster() == ClusterId::NONE {
-            let record = Record::Found { cluster: identity, version: proto::version::protocol() };
+            let record =
+                Record::Found { cluster: identity, version: proto::version::protocol(), reports_new_versions: true };
             log.sync(log.append(&record)?).await?;
             machine.apply(&record)?;
         }

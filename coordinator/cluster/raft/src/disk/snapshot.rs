@@ -34,7 +34,8 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// One before 20 has no binary log entries, cluster version, joined servers and hints. One before 21 reserves no ids,
 /// and records neither the domains of columns nor how keys change the case of letters. It has no composite types, holds and tier.
 /// One before 22 does not record dropped chunks, converted columns, grown row types and what has paused a job. It has no finished
-/// rows in continuous aggregates, no disabled foreign keys, no collations and no order of the expressions of an index.
+/// rows in continuous aggregates, no disabled foreign keys, no collations and no order of the expressions of an index. It has no
+/// text search, equal NULLs in keys, constraint triggers, names of NOT NULL constraints and jobs of pg_cron, and reports PostgreSQL 15.
 pub const FORMAT: Window = Window { previous: 21, current: 22 };
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;

@@ -87,11 +87,13 @@ impl Transaction {
         &self.over
     }
 
-    /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout`.
+    /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout`, and after
+    /// `transaction_timeout`.
     fn time_out(&self, unused_for: Duration) {
         let Ok(mut taken) = self.taken.try_lock() else { return };
         let timeout = taken.as_mut().and_then(|taken| taken.worker.sql_session().idle_timeout());
-        if timeout.is_some_and(|timeout| unused_for > timeout) {
+        let left = taken.as_mut().and_then(|taken| taken.worker.sql_session().transaction_time_left());
+        if timeout.is_some_and(|timeout| unused_for > timeout) || left == Some(Duration::ZERO) {
             self.close_rows(true);
             *taken = None;
         }

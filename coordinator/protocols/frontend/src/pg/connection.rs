@@ -14,7 +14,7 @@ use super::decoder::{Frame, Frontend, is_extended};
 use super::encode::Format;
 use super::extended::Portals;
 use super::failure::{End, Failure};
-use super::interrupts::Interrupts;
+use super::interrupts::{Interrupts, expiry};
 use super::large::Reservation;
 use super::pipeline::{Held, may_overtake};
 use super::report::{Gravity, error_response, notice_response, ready_for_query, row_description};
@@ -160,17 +160,14 @@ impl Connection {
         let rests = self.rests.take();
         let is_idle = rests == Some(TransactionStatus::Idle);
         let timeout = rests.and_then(|_| self.sql_session.idle_timeout());
-        let mut expired = std::pin::pin!(async move {
-            match timeout {
-                Some(timeout) => tokio::time::sleep(timeout).await,
-                None => std::future::pending().await,
-            }
-        });
+        let mut expired = std::pin::pin!(expiry(timeout));
+        let mut overdue = std::pin::pin!(expiry(self.sql_session.transaction_time_left().filter(|_| !is_idle)));
         loop {
             tokio::select! {
                 biased;
                 () = self.shutdown.cancelled() => return Err(End::shutdown()),
                 () = self.draining.cancelled(), if is_idle => return Err(End::shutdown()),
+                () = &mut overdue => return Err(End::transaction_timeout()),
                 frame = self.inlet.frame(self.message_bytes_max) => return frame,
                 () = &mut expired => return Err(if is_idle { End::idle() } else { End::idle_in_transaction() }),
                 () = self.inbox.filled(), if is_idle => {}
@@ -360,6 +357,7 @@ impl Connection {
 
     pub(super) fn interrupts(&self) -> Interrupts {
         Interrupts::start(self.shutdown.clone(), self.cancel.clone(), self.sql_session.statement_timeout())
+            .ending_after(self.sql_session.transaction_time_left())
     }
 
     pub(super) async fn read_frame(&mut self, interrupts: &mut Interrupts) -> Result<Frame, Failure> {

@@ -33,6 +33,10 @@ impl End {
         ))
     }
 
+    pub(super) fn transaction_timeout() -> End {
+        End::Fatal(Error::new(SqlState::TRANSACTION_TIMEOUT, "terminating connection due to transaction timeout"))
+    }
+
     pub(super) fn shutdown() -> End {
         End::Fatal(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
     }

@@ -4,26 +4,42 @@
 use super::failure::{End, Failure};
 use super::wire::Inlet;
 use service::cancel::{Cancellation, unless_cancelled};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
+use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
 /// For one statement.
 pub(super) struct Interrupts {
     shutdown: CancellationToken,
     cancellation: Cancellation,
+    /// When `transaction_timeout` ends the connection.
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl Interrupts {
     /// The timeout runs from here.
     pub(super) fn start(shutdown: CancellationToken, cancel: CancellationToken, timeout: Option<Duration>) -> Self {
-        Interrupts { shutdown, cancellation: Cancellation::start(cancel, timeout) }
+        Interrupts { shutdown, cancellation: Cancellation::start(cancel, timeout), deadline: None }
+    }
+
+    pub(super) fn ending_after(self, time_left: Option<Duration>) -> Self {
+        Interrupts { deadline: time_left.map(|left| Box::pin(tokio::time::sleep(left))), ..self }
     }
 
     /// Work that reads the client's messages itself.
     pub(super) async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
         let guarded = pin!(self.cancellation.guard(work));
-        Ok(unless_cancelled(&self.shutdown, guarded).await.ok_or_else(End::shutdown)??)
+        let guarded = unless_cancelled(&self.shutdown, guarded);
+        let done = match &mut self.deadline {
+            Some(deadline) => tokio::select! {
+                biased;
+                done = guarded => done,
+                () = deadline => return Err(End::transaction_timeout().into()),
+            },
+            None => guarded.await,
+        };
+        Ok(done.ok_or_else(End::shutdown)??)
     }
 
     /// Work during which the client has nothing to say; what it sends is kept for later.
@@ -36,5 +52,14 @@ impl Interrupts {
             }
         };
         self.guard(pin!(watched)).await?
+    }
+}
+
+/// Without a timeout, it never returns.
+pub(super) async fn expiry(timeout: Option<Duration>) {
+    match timeout {
+        Some(Duration::ZERO) => {}
+        Some(timeout) => tokio::time::sleep(timeout).await,
+        None => std::future::pending().await,
     }
 }

@@ -113,6 +113,9 @@ pub(crate) fn chosen<T: Copy>(privileges: &Privileges, kind: &str, known: &[(&st
         return Err(
             match Privilege::named(name).is_some() || ["create", "connect", "temp", "temporary"].contains(&&**name) {
                 true => invalid(format!("invalid privilege type {} for {kind}", name.to_uppercase())),
+                false if name == "maintain" => Error::unsupported("the privilege MAINTAIN").hint(
+                    "Tables need no maintenance. To refresh a materialized view, call a SECURITY DEFINER function.",
+                ),
                 false => syntax_error(format!("unrecognized privilege type \"{name}\"")),
             },
         );
@@ -215,6 +218,10 @@ async fn memberships(
         }
         for member in members {
             let Grantee::Role(member) = member else { return catalog.role("public").map(drop) };
+            if granting.inherit == Some(!catalog.role(member)?.inherit) {
+                return Err(Error::unsupported("GRANT with another INHERIT than the member has")
+                    .hint("Use ALTER ROLE with INHERIT or NOINHERIT, which applies to all its memberships."));
+            }
             let (role, member) = (role.clone(), member.clone());
             if granting.grant {
                 session.change(CatalogChange::GrantRole { role: role.clone(), member: member.clone() }).await?;

@@ -221,7 +221,7 @@ fn check_default(session: &dyn Context, name: &str, value: &str) -> Result<()> {
     if name.eq_ignore_ascii_case(IDEMPOTENCY_KEY) {
         return Err(invalid_value(format!("parameter \"{name}\" names one transaction, and cannot have a default")));
     }
-    session.caller().variables.clone().set(name, value)
+    session.caller().variables.clone().set_start(name, value)
 }
 
 fn scope(role: &str, database: Option<String>) -> SettingScope {

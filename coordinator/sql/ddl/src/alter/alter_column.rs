@@ -4,7 +4,7 @@ use super::identity;
 use super::type_change::{TypeChange, change_types};
 use crate::column::column_domain;
 use crate::column::declaration::{bind_values, column, numbered, own_default};
-use crate::constraint::{checks, foreign_keys, keys};
+use crate::constraint::{checks, foreign_keys, keys, not_null};
 use crate::errors::{invalid_table, no_column, syntax_error, undefined_column, wrong_state};
 use crate::lookup::{column_of, skip_or};
 use crate::names::checked_name;
@@ -178,11 +178,25 @@ pub async fn change_column(
             }
             column_domain::requiring(&catalog, table, column, false)
         }
-        ColumnChange::SetNotNull => {
-            if column.nullable {
-                validation::not_null(session, table, column).await?;
+        ColumnChange::SetNotNull => return not_null::set(session, table, column, None).await,
+        ColumnChange::DropExpression { .. } if matches!(column.source, ColumnSource::Computed(_)) => {
+            if table.partition.of.is_some() {
+                return Err(invalid_table("cannot drop generation expression from inherited column"));
             }
-            column_domain::requiring(&catalog, table, column, true)
+            for table in catalog.tree(table.id) {
+                session
+                    .change(CatalogChange::SetColumnSource {
+                        table: table.id,
+                        column: column.id,
+                        source: ColumnSource::Given,
+                    })
+                    .await?;
+            }
+            return Ok(());
+        }
+        ColumnChange::DropExpression { if_exists } => {
+            let text = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", table.name);
+            return skip_or(session, *if_exists, wrong_state(text));
         }
         ColumnChange::SetType { type_name, collation, using } => {
             let change =

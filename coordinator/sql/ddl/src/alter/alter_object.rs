@@ -9,7 +9,7 @@ use crate::user_types::{domain, user_type};
 use crate::{Context, database, publication, sequence};
 use catalog::Relation;
 use proto::{Error, Result};
-use syntax::ast::{AlterObjectStmt, ObjectChange, ObjectType};
+use syntax::ast::{AlterObjectStmt, ObjectChange, ObjectType, TuningStmt};
 
 pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result<String> {
     let (name, if_exists, wanted) = (&alter.object.name.schema_and_name(), alter.if_exists, &alter.change);
@@ -23,6 +23,9 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result
     match (kind, wanted) {
         _ if kind.is_routine() => function::alter(session, kind, &alter.object, Some(wanted), &[]).await?,
         (ObjectType::Database, ObjectChange::SetOwner(owner)) => database::set_owner(session, &name.1, owner).await?,
+        (ObjectType::Extension, ObjectChange::SetSchema(schema)) => {
+            crate::user_types::extension::set_schema(session, &name.1, schema.folded()).await?
+        }
         (ObjectType::Schema, _) => database::alter_schema(session, alter).await?,
         (ObjectType::Publication, _) => publication::change_object(session, &name.1, wanted).await?,
         (ObjectType::Type, _) => user_type::move_to(session, name, wanted).await?,
@@ -30,9 +33,13 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterObjectStmt) -> Result
         (ObjectType::Index, ObjectChange::Rename(new)) => {
             index::rename(session, name, if_exists, &new.last().folded()).await?
         }
+        (ObjectType::Index, ObjectChange::SetOwner(_)) => {
+            let (reason, object) = ("An index has the owner of its table.", Some((kind, alter.object.name.clone())));
+            crate::tuning::skip(session, &TuningStmt { tag: "ALTER INDEX", reason, object, if_exists }).await?;
+        }
         (ObjectType::Index, _) => {
-            return Err(Error::unsupported("changing the owner or schema of an index")
-                .hint("An index has the owner and the schema of its table, so use ALTER TABLE."));
+            return Err(Error::unsupported("changing the schema of an index")
+                .hint("An index has the schema of its table, so use ALTER TABLE."));
         }
         (ObjectType::Sequence, _) => {
             if let Some(sequence) = sequence::owned_sequence(session, name, if_exists).await? {

@@ -6,7 +6,7 @@ use super::type_change::{TypeChange, change_types};
 use crate::caller::Name;
 use crate::column::collation::Declared;
 use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constraint};
-use crate::constraint::foreign_keys;
+use crate::constraint::{foreign_keys, not_null};
 use crate::errors::{undefined_object, wrong_object};
 use crate::lookup::{check_exist, check_has_index, column_of, owned, role_name, skip_or};
 use crate::names::new_name;
@@ -70,14 +70,20 @@ fn in_passes(commands: &[AlterTableCmd]) -> Vec<&AlterTableCmd> {
     ordered
 }
 
-/// The columns of a materialized view are those of its query.
-fn check_stored(table: &TableDef, command: &AlterTableCmd) -> Result<()> {
-    use AlterTableCmd::{AlterColumn, Object, RelOptions, RenameColumn, ReplicaIdentity, SetTablespace, Storage};
-    let is_of_storage = matches!(
+pub fn is_of_storage(command: &AlterTableCmd) -> bool {
+    use AlterTableCmd::{AlterColumn, RelOptions, SetTablespace, Storage};
+    matches!(
         command,
         RelOptions { .. } | SetTablespace(_) | Storage { .. } | AlterColumn { change: ColumnChange::Storage, .. }
-    );
-    if table.query.is_none() || is_of_storage || matches!(command, Object(_) | RenameColumn { .. } | ReplicaIdentity(_))
+    )
+}
+
+/// The columns of a materialized view are those of its query.
+fn check_stored(table: &TableDef, command: &AlterTableCmd) -> Result<()> {
+    use AlterTableCmd::{Object, RenameColumn, ReplicaIdentity};
+    if table.query.is_none()
+        || is_of_storage(command)
+        || matches!(command, Object(_) | RenameColumn { .. } | ReplicaIdentity(_))
     {
         return Ok(());
     }
@@ -145,6 +151,13 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, command: &AlterT
         }
         AlterTableCmd::AlterConstraint { name, attributes } => {
             set_timing(session, table, &name.folded(), *attributes).await
+        }
+        AlterTableCmd::ValidateConstraint(name) if not_null::named(session, table, name).is_some() => Ok(()),
+        AlterTableCmd::RenameConstraint { old, new } if let Some(column) = not_null::named(session, table, old) => {
+            not_null::set(session, table, column, Some(new)).await
+        }
+        AlterTableCmd::DropConstraint { name, .. } if let Some(column) = not_null::named(session, table, name) => {
+            change_column(session, table, &column.name, &ColumnChange::DropNotNull).await
         }
         AlterTableCmd::ValidateConstraint(name) => match table.constraint(&name.folded()) {
             Some(constraint) if !constraint.has_index() => {

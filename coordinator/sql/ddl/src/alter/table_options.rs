@@ -16,6 +16,7 @@ const ALTERABLE: &[OptionKey] = &[
     OptionKey::SegmentBy,
     OptionKey::OrderBy,
     OptionKey::SparseIndex,
+    OptionKey::DirectCompress,
     OptionKey::CompressChunkInterval,
 ];
 

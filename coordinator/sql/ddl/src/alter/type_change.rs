@@ -148,7 +148,8 @@ async fn change_base_types(
 /// The keys that read a column which changes, and are computed before or after that.
 fn computed_keys<'a>(table: &'a TableDef, changes: &[TypeChange<'_>]) -> Vec<&'a KeyDef> {
     let is_affected = |key: &KeyDef, change: &TypeChange<'_>| {
-        key.reads(change.column.id) && (key.computed.is_some() || change.ty.key_column().is_some())
+        key.reads(change.column.id)
+            && (key.computed.is_some() || key.has_equal_nulls || change.ty.key_column().is_some())
     };
     table.keys.iter().filter(|key| changes.iter().any(|change| is_affected(key, change))).collect()
 }

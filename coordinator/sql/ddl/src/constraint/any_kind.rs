@@ -15,6 +15,10 @@ pub async fn add_constraint(
     constraint: &ast::Constraint,
     not_valid: bool,
 ) -> Result<()> {
+    if let ConstrType::NotNull(column) = &constraint.kind {
+        let column = crate::lookup::column_of(table, &column.folded())?;
+        return super::not_null::set(session, table, column, constraint.name.as_ref()).await;
+    }
     if let Some(wanted) = checks::of_constraint(constraint) {
         let mut check = checks::add(session, &mut table.clone(), wanted).await?;
         // PromQL relies on the series keys of all rows.

@@ -54,11 +54,11 @@ pub async fn store(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> 
 /// # Errors
 /// Of names and types; `42P17` for what may have another value for the same row.
 async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) -> Result<KeyDef> {
-    let IndexDef { oid, name, items, sorting, condition, .. } = index;
+    let IndexDef { oid, name, items, sorting, condition, has_equal_nulls, .. } = index;
     if items.len() > COLUMNS_MAX {
         return Err(keys::too_many_columns());
     }
-    let mut key = ComputedKey { items, condition, ..ComputedKey::default() };
+    let mut key = ComputedKey { items, condition, has_equal_nulls, ..ComputedKey::default() };
     let expressions = key.expressions().map(|stored| (stored, "index expression"));
     let parts = expressions.chain(key.condition.iter().map(|stored| (stored, "index predicate"))).collect::<Vec<_>>();
     let types = parts.iter().map(|(stored, place)| checked_type(stored, place)).collect::<Result<Vec<_>>>()?;
@@ -66,7 +66,11 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     let ids = table.columns.iter().map(|column| column.id);
     key.reads = ids.filter(|id| parts.iter().any(|(stored, _)| stored.reads(*id))).collect();
     types.iter().try_for_each(keys::check_key_type)?;
-    let types = types.into_iter().map(|ty| ty.key_column().unwrap_or(ty));
+    let texts_count = if has_equal_nulls { key.expressions().count() } else { 0 };
+    let types = types.into_iter().enumerate().map(|(at, ty)| match ty {
+        ty if at < texts_count && !matches!(ty, PgType::Enum(_)) => PgType::Text,
+        ty => ty.key_column().unwrap_or(ty),
+    });
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = inlined;
     key.has_simple_case = key.has_former_case() && session.catalog().await.has_simple_case();
@@ -90,7 +94,16 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
         }
     }
     columns.extend(stored);
-    let key = KeyDef { oid, name, kind: KeyKind::Index, columns, computed: Some(key), orders: Vec::new(), sorting };
+    let key = KeyDef {
+        oid,
+        name,
+        kind: KeyKind::Index,
+        columns,
+        computed: Some(key),
+        orders: Vec::new(),
+        sorting,
+        has_equal_nulls,
+    };
     Ok(key.with_folding(table))
 }
 

@@ -33,6 +33,10 @@ pub async fn add(
     check_clauses(written, &method)?;
     let deferral = deferral(constraint, None);
     let before = current(session, table).await?;
+    for name in &written.include {
+        let name = &crate::lookup::column_of(&before, &name.folded())?.name;
+        session.notice(service::Notice::notice(format!("INCLUDE of column \"{name}\" has no effect, skipping")));
+    }
     session.exclude_writers(&before, Mode::ShareRowExclusive).await?;
     let table = current(session, table).await?;
     if table.is_partitioned() {
@@ -131,8 +135,6 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
 
 fn check_clauses(written: &Exclusion, method: &str) -> Result<()> {
     match method {
-        _ if !written.include.is_empty() => Err(Error::unsupported("INCLUDE in an exclusion constraint")
-            .hint("Leave INCLUDE out. No index is built, so it would not speed up queries.")),
         _ if written.elements.len() > keys::COLUMNS_MAX => Err(keys::too_many_columns()),
         "gist" | "spgist" | "btree" | "hash" => Ok(()),
         "gin" | "brin" => {

@@ -53,10 +53,6 @@ pub async fn resolved(
         }
         None => return Err(session.caller().no_relation(&catalog, &name)),
     };
-    if referenced.hypertable.is_some() {
-        return Err(not_allowed(format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", referenced.name))
-            .hint("Keep the referenced keys in a plain table, or check them in a trigger."));
-    }
     let named = wanted
         .referred_columns
         .iter()
@@ -81,6 +77,12 @@ pub async fn resolved(
     };
     let names = wanted.columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let columns = ids(table, &names)?;
+    let set_names = wanted.set_on_delete.iter().map(Ident::folded).collect::<Vec<_>>();
+    let set_on_delete = ids(table, &set_names)?;
+    if let Some(name) = set_names.iter().find(|name| !names.contains(name)) {
+        let text = format!("column \"{name}\" referenced in ON DELETE SET action must be part of foreign key");
+        return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, text));
+    }
     let others = wanted.referred_columns.iter().map(Ident::folded).collect::<Vec<_>>();
     let deferrable = |kind: &str| {
         crate::errors::wrong_state(format!(
@@ -138,6 +140,7 @@ pub async fn resolved(
         references: referenced.id,
         referenced: referred,
         on_delete: action(wanted.on_delete),
+        set_on_delete,
         on_update: action(wanted.on_update),
         deferrable: constraint.attributes.deferrable,
         deferred: constraint.attributes.initially_deferred,

@@ -7,7 +7,7 @@ use crate::Context;
 use crate::caller::Name;
 use crate::definition::{any_part, bind, of_table};
 use crate::errors::{no_relation, undefined_object};
-use crate::lookup::{owned, skip_or, table_with};
+use crate::lookup::{column_of, owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
 use binder::Definition;
 use catalog::{CatalogChange, CatalogState};
@@ -32,7 +32,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         return Ok("CREATE INDEX");
     };
     if create.unique {
-        check_unique(create)?;
+        check_unique(session, &table, create)?;
     }
     let mut values = Vec::new();
     for element in &create.elements {
@@ -60,13 +60,14 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         sorting,
         condition,
         trigram_items,
+        has_equal_nulls: create.unique && !create.nulls_distinct,
         ..IndexDef::new(session.new_oid(), checked_name(name)?, items)
     };
     if !create.unique {
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
         if let Some(notice) = notice {
-            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, GIN over jsonb, and trigrams of a text column.";
+            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, GIN over jsonb or tsvector, and the trigrams or lexemes of a text column.";
             session.notice(Notice::notice(notice).detail(detail));
         }
     } else if computed_key::is_needed_for(&index) {
@@ -80,6 +81,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
             columns,
             orders: if orders.iter().any(|order| *order != (false, false)) { orders } else { Vec::new() },
             sorting: index.sorting,
+            has_equal_nulls: index.has_equal_nulls,
             location: Location::default(),
         };
         let key = keys::resolved(session, &catalog, &table, wanted)?;
@@ -117,32 +119,19 @@ fn trigram_items(create: &IndexStmt, method: &str, table: &TableDef, items: &[In
     Ok(found)
 }
 
-fn check_unique(create: &IndexStmt) -> Result<()> {
-    let unserved_parts = [
-        (
-            !create.include.is_empty(),
-            "INCLUDE in a UNIQUE index",
-            "Leave INCLUDE out. It does not change what is unique.",
-        ),
-        (
-            !create.nulls_distinct,
-            "NULLS NOT DISTINCT",
-            "Index coalesce(column, value), with a value that does not occur.",
-        ),
-        (
-            create.method.as_ref().is_some_and(|using| !using.value.eq_ignore_ascii_case("btree")),
-            "a UNIQUE index with a method other than btree",
-            "Leave USING out.",
-        ),
-    ];
-    unserved_parts
-        .iter()
-        .find(|(given, ..)| *given)
-        .map_or(Ok(()), |(_, what, hint)| Err(Error::unsupported(what).hint(*hint)))
+fn check_unique(session: &mut dyn Context, table: &TableDef, create: &IndexStmt) -> Result<()> {
+    if create.method.as_ref().is_some_and(|using| !using.value.eq_ignore_ascii_case("btree")) {
+        return Err(Error::unsupported("a UNIQUE index with a method other than btree").hint("Leave USING out."));
+    }
+    create.include.iter().try_for_each(|name| column_of(table, &name.folded()).map(|_| ()))?;
+    if !create.include.is_empty() {
+        session.notice(Notice::notice("INCLUDE has no effect, because an index holds no values"));
+    }
+    Ok(())
 }
 
-/// An index that is not unique may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
-/// expression is kept as text, to be shown. So is one with a collation that cannot be stored yet.
+/// An index that is not unique may use functions, operators and types that do not exist here, such as those of PostGIS. Such an
+/// expression is kept as text, to be shown. So is one that cannot be stored before the upgrade is finalized.
 async fn bound(
     session: &mut dyn Context,
     table: &TableDef,
@@ -150,16 +139,22 @@ async fn bound(
     written: &Expr,
     definition: Definition<'_>,
 ) -> Result<Stored> {
-    let takes_collations = create.unique || session.catalog().await.stores_collations();
+    let catalog = session.catalog().await;
+    let takes_collations = create.unique || catalog.stores_collations();
     match bind(session, of_table(table), written, definition).await {
         Ok(stored)
             if !takes_collations && any_part(&stored, |part| part.as_collation_call(tree::COLLATE).is_some()) =>
         {
             Ok(Stored::text(written.to_string()))
         }
+        Ok(stored) if !create.unique && catalog.check_readable(&stored).is_err() => {
+            Ok(Stored::text(written.to_string()))
+        }
         Err(error)
             if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
         {
+            let warning = Notice::warning(error.code, error.message.clone());
+            session.notice(warning.detail("The index is created, but a query that uses this expression will fail."));
             Ok(Stored::text(written.to_string()))
         }
         bound => bound,

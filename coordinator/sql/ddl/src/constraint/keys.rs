@@ -22,9 +22,10 @@ pub struct Wanted {
     pub name: Option<String>,
     pub kind: KeyKind,
     pub columns: Vec<String>,
-    /// These two are as in [`KeyDef`].
+    /// These three are as in [`KeyDef`].
     pub orders: Vec<(bool, bool)>,
     pub sorting: Vec<Sorting>,
+    pub has_equal_nulls: bool,
     pub location: Location,
 }
 
@@ -54,6 +55,7 @@ pub fn of_other(table: &TableDef) -> Vec<Wanted> {
         columns: key.columns.iter().filter_map(name).collect(),
         orders: key.orders.clone(),
         sorting: key.sorting.clone(),
+        has_equal_nulls: key.has_equal_nulls,
         location: Location::default(),
     };
     table.keys.iter().filter(|key| key.is_over_columns()).map(wanted).collect()
@@ -62,21 +64,28 @@ pub fn of_other(table: &TableDef) -> Vec<Wanted> {
 /// `None`: another kind of constraint.
 ///
 /// # Errors
-/// `0A000` for NULLS NOT DISTINCT.
+/// `0A000` for a deferrable key with NULLS NOT DISTINCT.
 pub fn of_constraint(constraint: &Constraint) -> Result<Option<Wanted>> {
     let ConstrType::Key { is_primary, columns, nulls_distinct } = &constraint.kind else { return Ok(None) };
-    if !nulls_distinct {
-        return Err(Error::unsupported("UNIQUE NULLS NOT DISTINCT")
-            .hint("Create a unique index on coalesce(column, value), with a value that does not occur."));
-    }
+    check_timing(constraint, !nulls_distinct)?;
     Ok(Some(Wanted {
         name: constraint.name.as_ref().map(Ident::folded),
         kind: if *is_primary { KeyKind::Primary } else { KeyKind::Unique },
         columns: columns.iter().map(Ident::folded).collect(),
         orders: Vec::new(),
         sorting: Vec::new(),
+        has_equal_nulls: !nulls_distinct,
         location: constraint.location,
     }))
+}
+
+fn check_timing(constraint: &Constraint, has_equal_nulls: bool) -> Result<()> {
+    if has_equal_nulls && constraint.attributes.may_be_deferred() {
+        return Err(
+            Error::unsupported("a DEFERRABLE key with NULLS NOT DISTINCT").hint("Leave one of the two clauses out.")
+        );
+    }
+    Ok(())
 }
 
 /// The keys of a new table; columns of its primary key become NOT NULL.
@@ -94,8 +103,11 @@ pub fn of_table(
     // As in PostgreSQL, constraints over the same columns make one key, under the first name that is given.
     let mut distinct = primary;
     for key in others {
-        let repeats =
-            |earlier: &Wanted| earlier.columns == key.columns && ![earlier.kind, key.kind].contains(&KeyKind::Index);
+        let repeats = |earlier: &Wanted| {
+            earlier.columns == key.columns
+                && earlier.has_equal_nulls == key.has_equal_nulls
+                && ![earlier.kind, key.kind].contains(&KeyKind::Index)
+        };
         match distinct.iter().position(repeats) {
             Some(at) if distinct[at].name.is_none() => distinct[at].name = key.name,
             Some(_) => {}
@@ -132,7 +144,16 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
     // The key lists a repeated column only once, so the positions would not fit.
     let has_repeats = columns.len() < wanted.columns.len();
     let (orders, sorting) = if has_repeats { (Vec::new(), Vec::new()) } else { (wanted.orders, wanted.sorting) };
-    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None, orders, sorting })
+    Ok(KeyDef {
+        oid: session.new_oid(),
+        name,
+        kind: wanted.kind,
+        columns,
+        computed: None,
+        orders,
+        sorting,
+        has_equal_nulls: wanted.has_equal_nulls,
+    })
 }
 
 /// Adds a key over columns to a table that may have rows.
@@ -179,6 +200,7 @@ pub async fn take_index(
         }
         None => return Err(undefined_object(format!("index \"{index}\" does not exist"))),
     };
+    check_timing(constraint, key.has_equal_nulls)?;
     let name = checked_name(constraint.name.as_ref().map_or_else(|| index.to_owned(), Ident::folded))?;
     if table.constraint(&name).is_some_and(|other| !other.has_index()) {
         return Err(constraint_exists(&name, &table.name));
@@ -316,7 +338,7 @@ pub fn check_key_type(ty: &PgType) -> Result<()> {
 /// For a type whose values the nodes cannot compare.
 pub fn check_type(ty: &PgType) -> Result<()> {
     match ty.unlimited() {
-        PgType::Json | PgType::Point => Err(undefined_object(format!(
+        PgType::Json | PgType::Point | PgType::JsonPath => Err(undefined_object(format!(
             "data type {ty} has no default operator class for access method \"btree\""
         ))
         .hint(

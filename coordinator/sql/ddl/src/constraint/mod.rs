@@ -8,3 +8,4 @@ pub mod foreign_keys;
 pub mod index;
 pub mod key_rebuild;
 pub mod keys;
+pub mod not_null;

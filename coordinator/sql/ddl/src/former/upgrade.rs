@@ -66,7 +66,8 @@ pub async fn bind_schema(session: &mut dyn Context, schema: &str, pass: Pass) ->
     for table in tables.collect::<Vec<_>>() {
         for (part, former) in expressions(table) {
             let Some(text) = former.unbound() else { continue };
-            match bind_part(session, table, part, text).await {
+            let bound = bind_part(session, table, part, text).await;
+            match bound.and_then(|expression| catalog.check_readable(&expression).map(|()| expression)) {
                 Ok(expression) => {
                     let (table, former) = (table.id, former.clone());
                     session.change(CatalogChange::ReplaceExpression { table, part, former, expression }).await?;

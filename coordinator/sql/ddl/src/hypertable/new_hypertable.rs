@@ -17,6 +17,7 @@ const ALLOWED: &[OptionKey] = &[
     OptionKey::SegmentBy,
     OptionKey::OrderBy,
     OptionKey::SparseIndex,
+    OptionKey::DirectCompress,
 ];
 
 pub enum NewHypertable {

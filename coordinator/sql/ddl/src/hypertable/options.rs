@@ -24,6 +24,8 @@ pub enum OptionKey {
     OrderBy,
     SparseIndex,
     CompressChunkInterval,
+    /// It has no effect: rows are always compressed when they are sealed.
+    DirectCompress,
     Continuous,
     MaterializedOnly,
     GroupIndexes,
@@ -43,6 +45,7 @@ impl OptionKey {
             "segmentby" | "segment_by" | "compress_segmentby" => OptionKey::SegmentBy,
             "orderby" | "order_by" | "compress_orderby" => OptionKey::OrderBy,
             "index" | "sparse_index" | "compress_index" | "compress_sparse_index" => OptionKey::SparseIndex,
+            "direct_compress" | "direct_compress_schedule_interval" => OptionKey::DirectCompress,
             "compress_chunk_interval" | "compress_chunk_time_interval" => OptionKey::CompressChunkInterval,
             "continuous" => OptionKey::Continuous,
             "materialized_only" => OptionKey::MaterializedOnly,

@@ -81,7 +81,7 @@ async fn set_options(
     };
     for constraint in constraints {
         match &constraint.kind {
-            ConstrType::NotNull => table.columns[at].nullable = false,
+            ConstrType::NotNull(_) => table.columns[at].nullable = false,
             ConstrType::Default(value) if table.columns[at].source == ColumnSource::Given => {
                 let default = own_default(session, table, &table.columns[at], value).await?;
                 table.columns[at].default = default;

@@ -100,6 +100,7 @@ impl Piece {
     /// Whether a partition's `own` piece says the same, and can become its copy.
     pub fn matches(&self, own: &Piece) -> bool {
         match (self, own) {
+            (Piece::Key(key), Piece::Key(own)) if key.has_equal_nulls != own.has_equal_nulls => false,
             (Piece::Key(key), Piece::Key(own)) => match (key.index(), own.index()) {
                 (Some(key), Some(own)) => key.items == own.items && key.condition == own.condition,
                 _ => key.columns == own.columns && (key.kind == KeyKind::Index || key.kind == own.kind),

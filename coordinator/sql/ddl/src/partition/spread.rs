@@ -27,6 +27,7 @@ impl Altered {
             DdlStmt::AlterTable(alter) => (&alter.name, alter.only),
             DdlStmt::Index(create) => (&create.table, create.only),
             DdlStmt::CreateTrig(create) => (&create.table, false),
+            DdlStmt::RenameTrigger { table, .. } => (table, false),
             DdlStmt::Drop(DropStmt { kind: ObjectType::Trigger, table: Some(name), .. }) => (name, false),
             DdlStmt::Drop(DropStmt { kind: ObjectType::Index, objects, .. }) => {
                 let (catalog, mut altered) = (session.catalog().await, Altered::default());

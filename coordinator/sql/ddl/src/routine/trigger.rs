@@ -1,4 +1,4 @@
-//! CREATE and DROP TRIGGER, and ENABLE and DISABLE TRIGGER of ALTER TABLE.
+//! CREATE, ALTER and DROP TRIGGER, and ENABLE and DISABLE TRIGGER of ALTER TABLE.
 
 use super::function::{found, missing};
 use super::routines;
@@ -8,10 +8,13 @@ use crate::errors::{duplicate_object, invalid_definition, not_allowed, undefined
 use crate::lookup::{column_of, owned, skip_or};
 use crate::names::checked_name;
 use binder::Definition;
-use catalog::CatalogChange;
-use definitions::{Firing, TableDef, TriggerDef};
+use catalog::{
+    CatalogChange, {CatalogState, Relation},
+};
+use definitions::{Firing, TableDef, TriggerDef, TriggerTiming};
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use std::sync::Arc;
 use syntax::ast::{
     CreateTrigStmt, Ident, ObjectWithArgs, QualifiedName, TriggerActionTime, TriggerEvent, TriggerFiring,
     TriggerTransition,
@@ -19,6 +22,7 @@ use syntax::ast::{
 
 /// The first cluster version that records disabled foreign keys.
 const DISABLED_KEYS_VERSION: u32 = 25;
+const VIEW_TRIGGERS_VERSION: u32 = 25;
 
 pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Result<&'static str> {
     // Dumps of TimescaleDB have it, but hypertables need none.
@@ -26,23 +30,17 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Resul
         return Ok("CREATE TRIGGER");
     }
     session.check_writable("CREATE TRIGGER")?;
-    let after = match create.timing {
-        TriggerActionTime::Before => false,
-        TriggerActionTime::After => true,
-        TriggerActionTime::InsteadOf => {
-            return Err(Error::unsupported("triggers INSTEAD OF something")
-                .hint("Write to the view's tables, or use a view that is simple enough to be updatable."));
-        }
-    };
+    let (after, instead) = (create.timing == TriggerActionTime::After, create.timing == TriggerActionTime::InsteadOf);
     let each_statement = !create.each_row;
     let name = checked_name(create.name.folded())?;
-    let table = owned(session, &create.table.schema_and_name(), false).await?;
+    let table = owned_relation(session, &create.table, false).await?;
     let table = table.ok_or_else(|| Error::internal("a table that must exist was skipped"))?;
     let replaced = table.triggers.iter().find(|trigger| trigger.name == name);
     if replaced.is_some() && !create.or_replace {
         return Err(duplicate_object(format!("trigger \"{name}\" for relation \"{}\" already exists", table.name)));
     }
     let catalog = session.catalog().await;
+    check_kind(&catalog, &table, create)?;
     let called = ObjectWithArgs { name: create.function.clone(), args: Some(Vec::new()) };
     let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
     routines::check_callable(&catalog, session.current_user(), &function)?;
@@ -64,7 +62,13 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Resul
         old_table: None,
         new_table: None,
         firing: Firing::Origin,
+        constraint: create.constraint.map(|own| match own.may_be_deferred() {
+            false => TriggerTiming::NotDeferrable,
+            true if own.initially_deferred => TriggerTiming::InitiallyDeferred,
+            true => TriggerTiming::InitiallyImmediate,
+        }),
         after,
+        instead,
         each_statement,
         columns: Vec::new(),
         arguments: create.arguments.clone(),
@@ -112,6 +116,50 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Resul
     Ok("CREATE TRIGGER")
 }
 
+/// The table or view that a trigger is on.
+pub(crate) async fn owned_relation(
+    session: &mut dyn Context,
+    name: &QualifiedName,
+    if_exists: bool,
+) -> Result<Option<Arc<TableDef>>> {
+    let (catalog, name) = (session.catalog().await, name.schema_and_name());
+    match session.find(&catalog, &name) {
+        Some(Relation::View(view)) if !catalog.aggregates().contains_key(&view.id) => {
+            session.check_owner_of("view", &view.name, &view.owner).await?;
+            Ok(Some(view.as_table()))
+        }
+        _ => owned(session, &name, if_exists).await,
+    }
+}
+
+/// Tables and views take different kinds of triggers.
+fn check_kind(catalog: &CatalogState, on: &TableDef, create: &CreateTrigStmt) -> Result<()> {
+    let (is_view, instead) = (catalog.table_by_id(on.id).is_none(), create.timing == TriggerActionTime::InsteadOf);
+    let wrong = |detail: &str| {
+        let message = format!("\"{}\" is a {}", on.name, if is_view { "view" } else { "table" });
+        Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).detail(detail))
+    };
+    let refused = |what: &str| {
+        Err(not_allowed(format!("INSTEAD OF triggers {what}"))
+            .hint("Let it fire for each row, and decide in its function."))
+    };
+    let has_columns = |event: &TriggerEvent| matches!(event, TriggerEvent::Update(columns) if !columns.is_empty());
+    match () {
+        () if !is_view && instead => wrong("Tables cannot have INSTEAD OF triggers."),
+        () if !is_view => Ok(()),
+        () if create.each_row && !instead => wrong("Views cannot have row-level BEFORE or AFTER triggers."),
+        () if create.events.contains(&TriggerEvent::Truncate) => wrong("Views cannot have TRUNCATE triggers."),
+        () if instead && !create.each_row => refused("must be FOR EACH ROW"),
+        () if instead && create.condition.is_some() => refused("cannot have WHEN conditions"),
+        () if instead && create.events.iter().any(has_columns) => refused("cannot have column lists"),
+        () if !create.transitions.is_empty() => wrong("Triggers on views cannot have transition tables."),
+        () if catalog.cluster_version() < VIEW_TRIGGERS_VERSION => {
+            Err(Error::unsupported("a trigger on a view during an upgrade").hint("Finalize the upgrade first."))
+        }
+        () => Ok(()),
+    }
+}
+
 fn name_transition_table(
     trigger: &mut TriggerDef,
     (transition, name): &(TriggerTransition, Ident),
@@ -145,6 +193,32 @@ fn name_transition_table(
     }
 }
 
+pub async fn rename(session: &mut dyn Context, of: &QualifiedName, old: &Ident, new: &Ident) -> Result<&'static str> {
+    session.check_writable("ALTER TRIGGER")?;
+    let table = owned_relation(session, of, false).await?;
+    let table = table.ok_or_else(|| Error::internal("a table that must exist was skipped"))?;
+    let (old, name) = (old.folded(), checked_name(new.folded())?);
+    let trigger = table.triggers.iter().find(|trigger| trigger.name == old).ok_or_else(|| no_trigger(&table, &old))?;
+    if table.partition.inherited.contains_key(&trigger.oid) {
+        return Err(not_allowed(format!("cannot rename trigger \"{old}\" on table \"{}\"", table.name))
+            .hint("Rename the trigger on the partitioned table instead."));
+    }
+    let catalog = session.catalog().await;
+    let mut affected = catalog.tree(table.id).into_iter().filter(|_| !trigger.each_statement).chain([&table]);
+    if let Some(table) = affected.find(|own| name != old && own.triggers.iter().any(|other| other.name == name)) {
+        return Err(duplicate_object(format!("trigger \"{name}\" for relation \"{}\" already exists", table.name)));
+    }
+    session.change(CatalogChange::DropTrigger { table: table.id, trigger: old }).await?;
+    session
+        .change(CatalogChange::AddTrigger { table: table.id, trigger: TriggerDef { name, ..trigger.clone() } })
+        .await?;
+    Ok("ALTER TRIGGER")
+}
+
+fn no_trigger(table: &TableDef, name: &str) -> Error {
+    undefined_object(format!("trigger \"{name}\" for table \"{}\" does not exist", table.name))
+}
+
 /// `written` may be ALL or USER.
 pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident, firing: TriggerFiring) -> Result<()> {
     let firing = match firing {
@@ -157,7 +231,7 @@ pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident
     let is_all = !written.is_quoted && matches!(name.as_str(), "all" | "user");
     let triggers = table.triggers.iter().filter(|trigger| is_all || trigger.name == name).collect::<Vec<_>>();
     if triggers.is_empty() && !is_all {
-        return Err(undefined_object(format!("trigger \"{name}\" for table \"{}\" does not exist", table.name)));
+        return Err(no_trigger(table, &name));
     }
     if is_all && name == "all" {
         switch_foreign_keys(session, table, firing == Firing::Disabled).await?;
@@ -203,13 +277,10 @@ async fn switch_foreign_keys(session: &mut dyn Context, table: &TableDef, disabl
 
 pub async fn drop(session: &mut dyn Context, name: String, of: &QualifiedName, if_exists: bool) -> Result<()> {
     session.check_writable("DROP TRIGGER")?;
-    let Some(table) = owned(session, &of.schema_and_name(), if_exists).await? else { return Ok(()) };
+    let Some(table) = owned_relation(session, of, if_exists).await? else { return Ok(()) };
     match table.triggers.iter().any(|trigger| trigger.name == name) {
         true => session.change(CatalogChange::DropTrigger { table: table.id, trigger: name }).await?,
-        false => {
-            let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
-            skip_or(session, if_exists, undefined_object(text))?;
-        }
+        false => skip_or(session, if_exists, no_trigger(&table, &name))?,
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
     for constraint in &create.constraints {
         match &constraint.kind {
             ConstrType::Null => nullable = true,
-            ConstrType::NotNull => nullable = false,
+            ConstrType::NotNull(_) => nullable = false,
             ConstrType::Default(value) => {
                 default = bind_default(session, DefinedTable::default(), &name, &ty, value).await?
             }

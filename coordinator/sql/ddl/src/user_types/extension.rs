@@ -1,5 +1,6 @@
 //! CREATE EXTENSION and DROP EXTENSION. All code of an extension is built in, so the catalog records only its name and its schema.
 
+use super::cron;
 use crate::Context;
 use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
 use crate::lookup::skip_or;
@@ -20,6 +21,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> 
         skip_or(session, create.if_not_exists, duplicate_object(message))?;
         return Ok("CREATE EXTENSION");
     }
+    if name == cron::EXTENSION {
+        cron::install(session).await?;
+        return install(session, &name, "pg_catalog").await.map(|()| "CREATE EXTENSION");
+    }
     let schema = home(session, &catalog, create)?;
     if let Some(required) = Extension::named(&name).and_then(Extension::required).map(Extension::name)
         && !catalog.has_extension(&database, required)
@@ -31,7 +36,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> 
         session.notice(Notice::notice(format!("installing required extension \"{required}\"")));
         install(session, required, &schema).await?;
     }
-    if create.version.as_ref().is_some_and(|asked| asked.value != version) {
+    if create.version.as_ref().is_some_and(|asked| asked.value != version) && name != "timescaledb" {
         session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
     }
     if let Some(functions) = served_part(&name) {
@@ -85,6 +90,27 @@ fn check_right(session: &dyn Context, catalog: &CatalogState, verb: &str, name: 
         .hint(format!("Must have CREATE privilege on current database to {verb} this extension.")))
 }
 
+pub async fn set_schema(session: &mut dyn Context, name: &str, schema: String) -> Result<()> {
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
+    let own = catalog.database(&database)?;
+    let earlier =
+        own.extensions.get(name).ok_or_else(|| undefined_object(format!("extension \"{name}\" does not exist")))?;
+    session.check_owner_of("extension", name, &own.owner).await?;
+    if earlier.schema == schema {
+        return Ok(());
+    }
+    if name.starts_with("timescaledb") || name == cron::EXTENSION {
+        return Err(
+            not_allowed(format!("extension \"{name}\" does not support SET SCHEMA")).hint("Leave it where it is.")
+        );
+    }
+    if !is_system_schema(&schema) && !own.schemas.contains_key(&schema) {
+        return Err(no_schema(&schema));
+    }
+    session.change(CatalogChange::DropExtension { database, name: name.to_owned() }).await?;
+    install(session, name, &schema).await
+}
+
 pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, cascade: bool) -> Result<()> {
     session.check_writable("DROP EXTENSION")?;
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
@@ -96,6 +122,9 @@ pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, casc
         return Err(
             Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")
         );
+    }
+    if name == cron::EXTENSION {
+        cron::remove(session).await?;
     }
     if let Some(extension) = Extension::named(&name) {
         check_right(session, &catalog, "drop", &name)?;

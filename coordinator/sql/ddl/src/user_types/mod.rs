@@ -2,6 +2,7 @@
 
 pub mod alter_domain;
 pub mod composite;
+mod cron;
 pub mod domain;
 mod enum_label;
 pub mod extension;

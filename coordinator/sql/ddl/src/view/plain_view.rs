@@ -69,6 +69,7 @@ pub async fn define(session: &mut dyn Context, create: &ViewStmt) -> Result<Tabl
         options: Vec::new(),
         check_option: None,
         comment: None,
+        triggers: Vec::new(),
     };
     if !create.materialized {
         set_options(&mut view, &create.options, false)?;

@@ -5,7 +5,7 @@ use super::{backups, rules};
 use crate::arguments::{Arguments, void};
 use crate::host::{Host, wait};
 use crate::value::{instant, interval, span};
-use catalog::{Action, Age, Call, CatalogChange, Job, Span};
+use catalog::{Action, Age, CHUNKS_MAX_OPTION, Call, CatalogChange, Job, Span};
 use ddl::errors::{invalid_value, no_privilege, undefined_object};
 use ddl::{Commits, Upkeep};
 use definitions::TableDef;
@@ -112,7 +112,9 @@ fn checked(host: &mut Host<'_>, args: &Arguments, mut action: Action) -> Result<
     if let Some(oid) = named {
         call.check = Some(procedure(host, oid, &[PgType::Jsonb])?);
     }
-    if let Some(check) = call.check.as_ref().filter(|_| named.is_some() || args.text("config").is_some()) {
+    if let Some(check) =
+        call.check.as_ref().filter(|_| named.is_some() || args.text("config").is_some() || args.takes("config_merge"))
+    {
         let (owner, check, config) = (call.owner.clone(), check.clone(), call.config.clone());
         let checking = host.session.keep_up(Upkeep::CheckConfig { owner, check, config }, Commits::Never);
         wait(checking)?;
@@ -193,7 +195,7 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     let mut job = job.clone();
 
     if let Some(interval) = span(args.argument("schedule_interval"))? {
-        check_interval(interval)?;
+        job.cron().map_or_else(|| check_interval(interval), |_| Err(cron_has_no("schedule_interval")))?;
         job.schedule_interval = interval;
     }
     job.max_runtime = span(args.argument("max_runtime"))?.unwrap_or(job.max_runtime);
@@ -204,8 +206,11 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     job.retry_period = span(args.argument("retry_period"))?.unwrap_or(job.retry_period);
     job.scheduled = args.bool("scheduled", job.scheduled);
     job.paused_by = job.paused_by.filter(|_| args.value("scheduled").is_null());
-    if let Some(config) = args.text("config") {
-        job.action = configured(&job, config, table)?;
+    if let Some(config) = new_config(args, &job, table)? {
+        job.action = configured(&job, &config, table)?;
+        let options =
+            object(&config)?.into_iter().filter(|(key, _)| chunk_options(&job.action).contains(&key.as_str()));
+        job.options = options.map(|(key, value)| (key, value.to_string())).collect();
         table.map_or(Ok(()), |table| policies::check_window(host, table, &job))?;
     }
     job.action = checked(host, args, job.action)?;
@@ -218,6 +223,27 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     Ok(job)
 }
 
+/// `config`, or the job's own with the members of `config_merge`.
+fn new_config(args: &Arguments, job: &Job, table: Option<&TableDef>) -> Result<Option<String>> {
+    match (args.text("config"), args.takes("config_merge").then(|| args.text("config_merge")).flatten()) {
+        (Some(_), Some(_)) => Err(invalid_value("cannot specify both config and config_merge")),
+        (config, None) => Ok(config.map(str::to_owned)),
+        (None, Some(members)) => {
+            let own = job.config(table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0));
+            types::jsonb_concat(own.as_deref().unwrap_or("{}"), members).map(Some)
+        }
+    }
+}
+
+/// The keys of [`Job::options`]. Only the limit on chunks has an effect.
+fn chunk_options(action: &Action) -> &'static [&'static str] {
+    match action {
+        Action::Compression(_) => &[CHUNKS_MAX_OPTION, "verbose_log", "recompress", "reindex"],
+        Action::Retention(_) => &["verbose_log"],
+        _ => &[],
+    }
+}
+
 /// The action with the age that a configuration names. The hypertable stays.
 fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action> {
     let config = object(text)?;
@@ -228,10 +254,13 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
         Action::Refresh { .. } => ["start_offset", "end_offset", "mat_hypertable_id"],
         Action::Backup(policy) => return backups::configured(policy, &config).map(Action::Backup),
         Action::Rules(_) => return Err(rules::unalterable()),
+        Action::Cron(_) => return Err(cron_has_no("config")),
         Action::Call(call) => return Ok(Action::Call(Call { config: Some(text.to_owned()), ..call.clone() })),
     };
     let is_option = |key: &str| matches!(job.action, Action::Refresh { .. }) && policies::is_refresh_option(key);
-    if let Some(other) = config.keys().find(|key| !keys.contains(&key.as_str()) && !is_option(key)) {
+    if let Some(other) = config.keys().find(|key| {
+        !keys.contains(&key.as_str()) && !is_option(key) && !chunk_options(&job.action).contains(&key.as_str())
+    }) {
         return Err(Error::unsupported(format!("\"{other}\" in the config of a job"))
             .hint("Remove that key. For further settings, schedule a procedure of your own with add_job."));
     }
@@ -271,8 +300,12 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
         Action::Retention(_) => Action::Retention(one()?),
         Action::Tiering(_) => Action::Tiering(one()?),
         Action::Compression(_) => Action::Compression(one()?),
-        Action::Call(_) | Action::Backup(_) | Action::Rules(_) => unreachable!("it has no ages"),
+        Action::Call(_) | Action::Backup(_) | Action::Rules(_) | Action::Cron(_) => unreachable!("it has no ages"),
     })
+}
+
+fn cron_has_no(setting: &str) -> Error {
+    invalid_value(format!("a job of pg_cron has no {setting}")).hint("Use cron.alter_job.")
 }
 
 fn object(config: &str) -> Result<serde_json::Map<String, serde_json::Value>> {

@@ -127,7 +127,7 @@ const REFRESH_ARGUMENTS: &[&str] =
 
 /// Whether the configuration of a refresh policy may have the key beside its window. Segments are always compressed.
 pub(crate) fn is_refresh_option(key: &str) -> bool {
-    REFRESH_ARGUMENTS.contains(&key) || key == "compress_after_refresh"
+    REFRESH_ARGUMENTS.contains(&key) || matches!(key, "compress_after_refresh" | "verbose_log")
 }
 
 /// # Errors

@@ -5,7 +5,7 @@ use crate::relations::{Index, Parameter, constraint_definition, indexes, paramet
 use crate::schema::column_of;
 use crate::{Catalogs, ListedFunction, Value, lookups, oids, quote_ident};
 use catalog::FunctionDef;
-use definitions::{ColumnDef, IndexItem, TableDef};
+use definitions::{ColumnDef, IndexItem, TableDef, TriggerTiming};
 use proto::Result;
 use std::sync::Arc;
 use types::PgType;
@@ -153,7 +153,7 @@ fn own(catalogs: &Catalogs, oid: &Value) -> Option<Arc<FunctionDef>> {
 }
 
 fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
-    let tables = lookups::by_oid(catalogs.system(), oid.as_int()?).tables(catalogs.system());
+    let tables = lookups::by_oid(catalogs.system(), oid.as_int()?).with_triggers(catalogs.system());
     let all = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let (table, trigger) = all.into_iter().find(|(_, trigger)| Some(i64::from(trigger.oid)) == oid.as_int())?;
     let function = lookups::routine(catalogs.system(), trigger.function)?;
@@ -172,7 +172,7 @@ fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String>
         tables.extend(name.iter().map(|name| format!(" {age} TABLE AS {}", quote_ident(name))));
     }
     let referencing = if tables.is_empty() { tables } else { format!(" REFERENCING{tables}") };
-    let time = if trigger.after { "AFTER" } else { "BEFORE" };
+    let time = trigger.timing();
     let each = if trigger.each_statement { "STATEMENT" } else { "ROW" };
     let when = trigger.condition.as_ref().map_or_else(String::new, |condition| {
         format!(" WHEN ({})", catalogs.system().trigger_condition_text(condition, table, pretty))
@@ -184,8 +184,14 @@ fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String>
     let arguments = arguments.collect::<Vec<_>>().join(", ");
     let function = format!("{schema}{}({arguments})", quote_ident(&function.name));
     let table = relation_name(catalogs, &Value::Int(table.id.0.into()), pretty);
+    let (kind, timing) = match trigger.constraint {
+        None => ("TRIGGER", ""),
+        Some(TriggerTiming::NotDeferrable) => ("CONSTRAINT TRIGGER", " NOT DEFERRABLE INITIALLY IMMEDIATE"),
+        Some(TriggerTiming::InitiallyImmediate) => ("CONSTRAINT TRIGGER", " DEFERRABLE INITIALLY IMMEDIATE"),
+        Some(TriggerTiming::InitiallyDeferred) => ("CONSTRAINT TRIGGER", " DEFERRABLE INITIALLY DEFERRED"),
+    };
     Some(format!(
-        "CREATE TRIGGER {name} {time} {events} ON {table}{referencing} FOR EACH {each}{when} EXECUTE FUNCTION {function}"
+        "CREATE {kind} {name} {time} {events} ON {table}{timing}{referencing} FOR EACH {each}{when} EXECUTE FUNCTION {function}"
     ))
 }
 

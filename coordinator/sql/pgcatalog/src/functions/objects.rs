@@ -52,6 +52,13 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         let found = serial_sequence(catalogs.system(), TableId(table), args[1].as_str());
         Ok(found.map_or(Value::Null, Value::text))
     }),
+    ("oidvectortypes", |catalogs, args| {
+        let names = args[0]
+            .elements()
+            .iter()
+            .map(|oid| catalogs.object_name(&types::PgType::Regtype, oid.as_int().unwrap_or(0)));
+        Ok(Value::text(names.collect::<Vec<_>>().join(", ")))
+    }),
     ("pg_sequence_last_value", |catalogs, args| {
         let sequences = lookups::by_oid(catalogs.system(), args[0].as_int().unwrap_or(0)).sequences(catalogs.system());
         let found = sequences.iter().find(|sequence| Some(i64::from(sequence.id.0)) == args[0].as_int());

@@ -16,6 +16,10 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         let implicit = implicit.filter(|name| !path.contains(name));
         Ok(Value::texts(implicit.into_iter().chain(path)))
     }),
+    ("get_current_ts_config", |catalogs, _| {
+        let name = catalogs.system().setting("default_text_search_config");
+        Ok(Value::opt_text(name.map(|name| name.trim_start_matches("pg_catalog.").to_owned())))
+    }),
     ("getdatabaseencoding", |_, _| Ok(Value::text("UTF8"))),
     ("pg_backend_pid", |catalogs, _| Ok(Value::Int(catalogs.system().backend_pid() as i64))),
     ("pg_blocking_pids", |catalogs, args| {
@@ -42,10 +46,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_is_in_recovery", |_, _| Ok(Value::Bool(false))),
     ("pg_is_wal_replay_paused", |_, _| Ok(Value::Bool(false))),
-    ("pg_current_wal_lsn", |catalogs, _| {
-        let position = catalogs.system().cluster().map(|cluster| wait(cluster.current_lsn())).transpose()?;
-        Ok(Value::opt_text(position.map(|position| position.to_string())))
-    }),
+    ("pg_current_wal_lsn", |catalogs, _| current_lsn(catalogs)),
     // No server is a standby.
     ("pg_last_wal_replay_lsn", |_, _| Ok(Value::Null)),
     ("pg_last_xact_replay_timestamp", |_, _| Ok(Value::Null)),
@@ -80,6 +81,11 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(Value::Int(catalogs.system().database_bytes(&name) as i64))
     }),
 ];
+
+pub(super) fn current_lsn(catalogs: &Catalogs) -> Result<Value> {
+    let position = catalogs.system().cluster().map(|cluster| wait(cluster.current_lsn())).transpose()?;
+    Ok(Value::opt_text(position.map(|position| position.to_string())))
+}
 
 fn status(catalogs: &Catalogs) -> Result<Value> {
     let system = catalogs.system();

@@ -1,7 +1,7 @@
 //! Functions that return rows. A NULL argument gives no rows.
 
 use super::EvalSet;
-use crate::relations::{publications, statements};
+use crate::relations::{Viewer, publications, statements};
 use crate::value::{Interval, Row, Value};
 use crate::{acl, schema};
 use std::sync::Arc;
@@ -32,11 +32,22 @@ pub(super) const FUNCTIONS: &[(&str, EvalSet)] = &[
     ("pg_stat_statements", |catalogs, args| Ok(statements::rows(catalogs.system(), args[0].is_true()))),
     ("pg_stat_statements_info", |catalogs, _| Ok(statements::info(catalogs.system()))),
     ("pg_get_publication_tables", |catalogs, args| publications::tables_of(catalogs.system(), args[0].as_str())),
-    ("pg_available_extensions", |_, _| {
-        let row = |(name, version, comment): &(&str, &str, &str)| {
-            vec![Value::text(*name), Value::text(*version), Value::text(*comment)]
-        };
-        Ok(crate::extensions::AVAILABLE.iter().map(row).collect())
+    ("pg_available_extensions", |catalogs, _| {
+        let all = crate::extensions::available(catalogs.system());
+        Ok(all.map(|(name, version, comment)| [name, &version, comment].map(Value::text).into()).collect())
+    }),
+    ("pg_get_sequence_data", |catalogs, args| {
+        let (system, oid) = (catalogs.system(), args[0].as_int().unwrap_or(0));
+        let mut sequences = crate::lookups::by_oid(system, oid).sequences(system);
+        sequences.retain(|own| i64::from(own.id.0) == oid && Viewer::of(system).may_read_sequence(own.id.0));
+        let row = system.positions(&sequences).first().map(|at| vec![Value::Int(at.last), Value::Bool(at.is_called)]);
+        Ok(vec![row.unwrap_or_else(|| vec![Value::Null; 2])])
+    }),
+    // A commit needs no checkpoint, and no failover forks the history.
+    ("pg_control_checkpoint", |catalogs, _| {
+        let (lsn, now) = (super::session::current_lsn(catalogs)?, Value::Timestamp(catalogs.system().now_us()));
+        let known = [lsn.clone(), lsn, Value::Null, Value::Int(1), Value::Int(1), Value::Bool(false)];
+        Ok(vec![known.into_iter().chain(vec![Value::Null; 11]).chain([now]).collect()])
     }),
 ];
 

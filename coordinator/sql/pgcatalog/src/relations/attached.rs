@@ -10,7 +10,7 @@ use definitions::Firing;
 use std::collections::BTreeSet;
 
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let tables = fill.selection.tables(catalog);
+    let tables = fill.selection.with_triggers(catalog);
     let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let rows = own.map(|(table, trigger)| {
         let enabled = match trigger.firing {
@@ -21,11 +21,12 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         };
         let bits = [
             !trigger.each_statement,
-            !trigger.after,
+            !trigger.after && !trigger.instead,
             trigger.on_insert,
             trigger.on_delete,
             trigger.on_update,
             trigger.on_truncate,
+            trigger.instead,
         ];
         let kind = bits.iter().enumerate().map(|(bit, is_set)| u32::from(*is_set) << bit).sum::<u32>();
         fill.row([
@@ -36,6 +37,8 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("tgfoid", int(trigger.function)),
             ("tgnargs", int(trigger.arguments.len() as u32)),
             ("tgtype", int(kind)),
+            ("tgdeferrable", Value::Bool(trigger.is_deferred().is_some())),
+            ("tginitdeferred", Value::Bool(trigger.is_deferred() == Some(true))),
             ("tgenabled", char(enabled)),
             ("tgoldtable", Value::opt_text(trigger.old_table.clone())),
             ("tgnewtable", Value::opt_text(trigger.new_table.clone())),
@@ -59,6 +62,8 @@ fn commented(fill: &Filler, catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
     for table in fill.selection.tables(catalog) {
         there.extend(table.constraints().map(super::constraint_oid));
         there.extend(table.security.policies.iter().map(|policy| policy.oid));
+    }
+    for table in fill.selection.with_triggers(catalog) {
         there.extend(table.triggers.iter().map(|trigger| trigger.oid));
     }
     there

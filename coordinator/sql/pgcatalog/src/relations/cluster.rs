@@ -2,8 +2,8 @@
 
 use super::cells::{int, relation_oid};
 use super::model::{role_oid, schema_oid};
-use super::{Maker, TIMESCALEDB_VERSION, oids};
-use crate::extensions::AVAILABLE;
+use super::{Maker, oids};
+use crate::extensions::{available, timescaledb_version};
 use crate::schema::Filler;
 use crate::system::{ListedLock, SystemCatalog};
 use crate::value::{Row, Value};
@@ -32,7 +32,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_hba_file_rules" => access_rules,
         "pg_locks" => locks,
         "pg_stat_database" => databases_statistics,
-        "pg_stat_archiver" | "pg_stat_bgwriter" => idle_process,
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_checkpointer" => idle_process,
         "pg_timezone_names" => |_, catalog| crate::functions::time_zones(catalog.now_us()),
         "pg_available_extensions" => available_extensions,
         _ => return None,
@@ -136,6 +136,9 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("roleid", Value::Int(role_oid(catalog, group))),
                 ("member", int(role.oid)),
                 ("grantor", int(10)),
+                ("oid", int(oids::membership(role_oid(catalog, group) as u32, role.oid))),
+                ("inherit_option", Value::Bool(role.inherit)),
+                ("set_option", Value::Bool(true)),
                 ("admin_option", Value::Bool(role.admin_of.contains(group))),
             ])
         }));
@@ -207,7 +210,7 @@ fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ])
     };
     let plpgsql = extension(oids::PLPGSQL_EXTENSION, "plpgsql", "pg_catalog", "1.0");
-    let timescaledb = extension(oids::TIMESCALEDB_EXTENSION, "timescaledb", "public", TIMESCALEDB_VERSION);
+    let timescaledb = extension(oids::TIMESCALEDB_EXTENSION, "timescaledb", "public", &timescaledb_version(catalog));
     let others = catalog.other_extensions().into_iter();
     let others = others.map(|(name, oid, schema, version)| extension(oid, &name, &schema, &version));
     [plpgsql].into_iter().chain(catalog.timescaledb().then_some(timescaledb)).chain(others).collect()
@@ -220,12 +223,12 @@ fn available_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
         "timescaledb" => catalog.timescaledb(),
         name => others.iter().any(|(other, ..)| other == name),
     };
-    let rows = AVAILABLE.iter().map(|(name, version, comment)| {
+    let rows = available(catalog).map(|(name, version, comment)| {
         fill.row([
-            ("name", Value::text(*name)),
-            ("default_version", Value::text(*version)),
-            ("installed_version", if installed(name) { Value::text(*version) } else { Value::Null }),
-            ("comment", Value::text(*comment)),
+            ("name", Value::text(name)),
+            ("default_version", Value::text(&version)),
+            ("installed_version", Value::opt_text(installed(name).then_some(&version))),
+            ("comment", Value::text(comment)),
         ])
     });
     rows.collect()

@@ -28,6 +28,7 @@ pub(super) fn rows(fill: &Filler) -> Vec<Row> {
             ("collencoding", int(-1)),
             ("collcollate", of_libc.clone()),
             ("collctype", of_libc),
+            ("colllocale", Value::opt_text(own.locale())),
             ("colliculocale", Value::opt_text(own.locale())),
         ])
     };

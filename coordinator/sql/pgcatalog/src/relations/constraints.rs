@@ -52,7 +52,9 @@ pub(super) fn pg_constraint(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
             values.extend(partitions::inheritance(table, constraint.oid(), parent));
             rows.push(fill.row(values));
         }
+        rows.extend(super::not_null::rows(fill, catalog, table));
     }
+    rows.iter_mut().for_each(|row| fill.set(row, "conenforced", Value::Bool(true)));
     rows
 }
 
@@ -60,7 +62,7 @@ fn index_of(table: &TableDef, constraint: Constraint<'_>) -> Option<Index> {
     indexes(table).into_iter().find(|index| index.oid == constraint.oid())
 }
 
-fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&TableDef>) -> [(&'static str, Value); 7] {
+fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&TableDef>) -> [(&'static str, Value); 8] {
     let positions = |of: Option<&TableDef>, ids: &[ColumnId]| {
         Value::array(ids.iter().filter_map(|id| of?.position(*id)).map(|at| Value::Int(at as i64 + 1)))
     };
@@ -71,6 +73,10 @@ fn foreign_key_values(table: &TableDef, key: &ForeignKeyDef, other: Option<&Tabl
         ("confdeltype", char(action_code(key.on_delete))),
         ("confmatchtype", char('s')),
         ("conkey", positions(Some(table), &key.columns)),
+        (
+            "confdelsetcols",
+            if key.set_on_delete.is_empty() { Value::Null } else { positions(Some(table), &key.set_on_delete) },
+        ),
         ("confkey", positions(other, &key.referenced)),
     ]
 }
@@ -107,7 +113,8 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
             .iter()
             .flat_map(|domain| &domain.checks)
             .find(|it| it.oid == oid)
-            .map(|it| of_check(it, None) + if it.is_unvalidated { " NOT VALID" } else { "" });
+            .map(|it| of_check(it, None) + if it.is_unvalidated { " NOT VALID" } else { "" })
+            .or_else(|| super::not_null::definition(system, oid));
     };
     let index = index_of(table, constraint);
     let item = |at: usize, with_order: bool| index.as_ref()?.item(system, table, at, with_order, pretty);
@@ -131,7 +138,11 @@ pub(crate) fn constraint_definition(catalogs: &Catalogs, oid: i64, pretty: bool)
             )
         }
         Constraint::Key(_) | Constraint::Exclusion(_) => {
-            let kind = if constraint.key_kind() == Some(KeyKind::Primary) { "PRIMARY KEY" } else { "UNIQUE" };
+            let kind = match constraint {
+                _ if constraint.key_kind() == Some(KeyKind::Primary) => "PRIMARY KEY",
+                Constraint::Key(key) if key.has_equal_nulls => "UNIQUE NULLS NOT DISTINCT",
+                _ => "UNIQUE",
+            };
             format!("{kind} ({}){timing}", (0..).map_while(|at| item(at, false)).collect::<Vec<_>>().join(", "))
         }
     })
@@ -151,7 +162,9 @@ fn foreign_key_definition(catalogs: &Catalogs, table: &TableDef, key: &ForeignKe
         ReferenceAction::SetDefault => format!(" ON {event} SET DEFAULT"),
     };
     let relation = catalogs.object_name(&PgType::Regclass, other.id.0.into());
-    let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete);
+    let set =
+        if key.set_on_delete.is_empty() { String::new() } else { format!(" ({})", names(table, &key.set_on_delete)) };
+    let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete) + &set;
     let deferred = if key.deferred {
         " DEFERRABLE INITIALLY DEFERRED"
     } else if key.deferrable {
@@ -249,7 +262,14 @@ fn table_constraints(table: &TableDef, from: &ViewInputs<'_>) -> Vec<Row> {
             ("is_deferrable", yes_or_no(deferrable)),
             ("initially_deferred", yes_or_no(deferred)),
             ("enforced", yes_or_no(true)),
-            ("nulls_distinct", if kind == "UNIQUE" { yes_or_no(true) } else { Value::Null }),
+            (
+                "nulls_distinct",
+                if kind == "UNIQUE" {
+                    yes_or_no(table.key(name).is_none_or(|key| !key.has_equal_nulls))
+                } else {
+                    Value::Null
+                },
+            ),
         ];
         fill.row(named(table, name, catalog).into_iter().chain(table_named(table, catalog)).chain(rest))
     });

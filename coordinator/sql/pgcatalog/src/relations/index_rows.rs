@@ -56,6 +56,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("indnatts", Value::Int(count)),
                 ("indnkeyatts", Value::Int(count)),
                 ("indisunique", Value::Bool(index.key.is_some())),
+                ("indnullsnotdistinct", Value::Bool(index.has_equal_nulls(&table))),
                 ("indisprimary", Value::Bool(index.key == Some(KeyKind::Primary))),
                 ("indisexclusion", Value::Bool(index.is_exclusion())),
                 ("indimmediate", Value::Bool(index.named.as_ref().is_none_or(|own| own.deferral.is_none()))),

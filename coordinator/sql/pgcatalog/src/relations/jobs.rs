@@ -144,7 +144,8 @@ pub(super) fn backup_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec
 /// `job_history`, or without successes `job_errors`.
 pub(super) fn runs(fill: &Filler, catalog: &dyn SystemCatalog, with_successes: bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (job, history, table) in entries(fill, catalog) {
+    // The errors of a command may quote it, and only its owner may see that.
+    for (job, history, table) in entries(fill, catalog).into_iter().filter(|(job, ..)| job.cron().is_none()) {
         let hypertable = table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
         for run in history.unwrap_or_default().log.iter().filter(|run| with_successes || run.error.is_some()) {
             let (code, message) = run.error.clone().unzip();

@@ -122,8 +122,13 @@ impl Index {
         let condition = condition.map_or(String::new(), |condition| {
             format!(" WHERE {}", catalog.expression_text(condition, Some(table), pretty))
         });
+        let nulls = if self.has_equal_nulls(table) { " NULLS NOT DISTINCT" } else { "" };
         let only = if table.is_partitioned() { "ONLY " } else { "" };
-        format!("CREATE {unique}INDEX {name} ON {only}{relation} USING {method} ({items}){condition}")
+        format!("CREATE {unique}INDEX {name} ON {only}{relation} USING {method} ({items}){nulls}{condition}")
+    }
+
+    pub fn has_equal_nulls(&self, table: &TableDef) -> bool {
+        table.key(&self.name).is_some_and(|key| key.has_equal_nulls)
     }
 }
 

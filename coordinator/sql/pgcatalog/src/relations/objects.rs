@@ -101,6 +101,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let mut row = class_row(fill, class.oid, &class.name, class.kind, columns);
         let (has_index, has_trigger) = match &class.what {
             What::Table(table) => (!indexes(table).is_empty(), super::model::has_triggers(table)),
+            What::View(_) => (false, catalog.triggered_view(class.oid).is_some()),
             _ => (false, false),
         };
         let has_children = matches!(&class.what, What::Table(table) if catalog.chunks_count(table.id) > 0);

@@ -91,15 +91,10 @@ pub(super) fn arguments(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
     rows
 }
 
-fn events(trigger: &TriggerDef) -> impl Iterator<Item = &'static str> {
-    let all = [(trigger.on_insert, "INSERT"), (trigger.on_delete, "DELETE"), (trigger.on_update, "UPDATE")];
-    all.into_iter().filter(|(fires, _)| *fires).map(|(_, event)| event)
-}
-
 /// The trigger's place among those that fire with it.
 fn order(table: &TableDef, trigger: &TriggerDef, event: &str) -> i64 {
     let kind = |trigger: &TriggerDef| (trigger.after, trigger.each_statement);
-    let fires_with = |other: &&TriggerDef| kind(other) == kind(trigger) && events(other).any(|other| other == event);
+    let fires_with = |other: &&TriggerDef| kind(other) == kind(trigger) && other.commands().any(|other| other == event);
     let before = table.triggers.iter().filter(fires_with).filter(|other| other.name < trigger.name);
     before.count() as i64 + 1
 }
@@ -109,7 +104,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     let database = || Value::text(catalog.current_database());
     let viewer = Viewer::of(catalog);
-    for table in fill.selection.tables(catalog).into_iter().filter(|table| viewer.may_change(table.id.0)) {
+    for table in fill.selection.with_triggers(catalog).into_iter().filter(|table| viewer.may_change(table.id.0)) {
         for trigger in &table.triggers {
             let Some(function) = lookups::routine(catalog, trigger.function) else {
                 continue;
@@ -121,7 +116,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             let call = format!("EXECUTE FUNCTION {schema}{}({arguments})", quote_ident(&function.name));
             let condition =
                 trigger.condition.as_ref().map(|condition| catalog.trigger_condition_text(condition, &table, false));
-            rows.extend(events(trigger).map(|event| {
+            rows.extend(trigger.commands().map(|event| {
                 fill.row([
                     ("trigger_catalog", database()),
                     ("trigger_schema", Value::text(&table.schema)),
@@ -136,7 +131,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     ("action_reference_new_table", Value::opt_text(trigger.new_table.clone())),
                     ("action_statement", Value::text(&call)),
                     ("action_orientation", Value::text(if trigger.each_statement { "STATEMENT" } else { "ROW" })),
-                    ("action_timing", Value::text(if trigger.after { "AFTER" } else { "BEFORE" })),
+                    ("action_timing", Value::text(trigger.timing())),
                 ])
             }));
         }

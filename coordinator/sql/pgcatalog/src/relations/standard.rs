@@ -110,6 +110,11 @@ fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let viewer = Viewer::of(catalog);
     let rows = fill.selection.views(catalog).into_iter().filter(|view| viewer.sees_relation(view.oid)).map(|view| {
         let definition = viewer.acts_as(&view.owner).then(|| super::view_definition(catalog, view.oid, false));
+        let triggered = catalog.triggered_view(view.oid);
+        let instead = |command| {
+            let triggers = triggered.iter().flat_map(|view| &view.triggers).filter(|trigger| trigger.instead);
+            yes_or_no(triggers.flat_map(definitions::TriggerDef::commands).any(|own| own == command))
+        };
         fill.row([
             ("table_catalog", Value::text(catalog.current_database())),
             ("table_schema", Value::text(view.schema)),
@@ -118,9 +123,9 @@ fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("check_option", Value::text(view.check_option.unwrap_or("none").to_uppercase())),
             ("is_updatable", yes_or_no(is_updatable(catalog, view.oid))),
             ("is_insertable_into", yes_or_no(is_updatable(catalog, view.oid))),
-            ("is_trigger_updatable", yes_or_no(false)),
-            ("is_trigger_deletable", yes_or_no(false)),
-            ("is_trigger_insertable_into", yes_or_no(false)),
+            ("is_trigger_updatable", instead("UPDATE")),
+            ("is_trigger_deletable", instead("DELETE")),
+            ("is_trigger_insertable_into", instead("INSERT")),
         ])
     });
     rows.collect()

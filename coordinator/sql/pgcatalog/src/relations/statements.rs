@@ -15,6 +15,7 @@ pub(crate) fn rows(catalog: &dyn SystemCatalog, shows_text: bool) -> Vec<Row> {
     let zeros = fill.def.columns.iter().map(|column| match column.ty {
         PgType::Int8 => Value::Int(0),
         PgType::Float8 => Value::Float(0.0),
+        PgType::Timestamptz => Value::Timestamp(statistics.evictions().1),
         _ => Value::Numeric(0, 0),
     });
     let zeros = zeros.collect::<Row>();

@@ -109,6 +109,17 @@ async fn signal(
     signal: Signal,
 ) -> Result<Row> {
     let pid = i32::try_from(args.int("pid")?.unwrap_or_default()).unwrap_or_default();
+    Ok(vec![Value::Bool(send_signal(server, txn, client, pid, signal).await?)])
+}
+
+/// Returns whether there is such a session.
+pub async fn send_signal(
+    server: &ServerState,
+    txn: &mut TransactionState,
+    client: &mut Client,
+    pid: i32,
+    signal: Signal,
+) -> Result<bool> {
     let (registry, cluster) = (server.registry.clone(), txn.cluster.clone());
     let catalog = cluster.catalog();
     if !catalog.is_superuser(txn.current_user()) {
@@ -123,7 +134,7 @@ async fn signal(
     txn.failover.is_repeatable = false;
     let found = registry.signal(&cluster, pid, signal).await?;
     found.warnings().into_iter().for_each(|warning| client.notice(txn, warning));
-    Ok(vec![Value::Bool(found.value)])
+    Ok(found.value)
 }
 
 /// `pg_advisory_lock` and its family. Their names say what each does.

@@ -1,6 +1,7 @@
 //! The session's answers to what DDL asks of it.
 
 use super::table_rewrite::{self, store_rows};
+use crate::commands::session_functions::send_signal;
 use crate::query;
 use crate::routines::statement::rows_of_any;
 use crate::session::Session;
@@ -16,6 +17,7 @@ use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
 use proto::failpoint::Bug;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use registry::Signal;
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
 use syntax::ast::{OnCommitAction, SelectStmt, Statement};
@@ -40,6 +42,17 @@ impl Context for Session {
 
     fn server(&self) -> Server<'_> {
         Server { cluster: &self.txn.cluster, engine: &self.server.engine, rng: &*self.server.rng }
+    }
+
+    fn end_sessions<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for other in self.server.registry.activity(&self.txn.cluster).await?.value {
+                if other.database == database {
+                    send_signal(&self.server, &mut self.txn, &mut self.client, other.pid, Signal::Terminate).await?;
+                }
+            }
+            Ok(())
+        })
     }
 
     fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>> {

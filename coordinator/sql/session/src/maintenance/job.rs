@@ -3,15 +3,16 @@
 use crate::routines::call_by_name;
 use crate::session::Session;
 use crate::state::ServerState;
-use catalog::{Action, Age, CatalogChange, Job};
+use catalog::{Action, Age, CatalogChange, CronCommand, Job};
 use cluster::locks::{Mode, Object, Term, Wanted};
 use datafusion::common::ScalarValue;
 use ddl::{Commits, Refresh};
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use gateway::{Cluster, Locks};
 use jobs::{JobRunner, Success, due_chunks, tiering_changes};
 use proto::{Error, Result, SqlState, TimeRanges};
-use service::Startup;
+use service::{Outcome, SqlSession, Startup, TransactionStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -31,17 +32,22 @@ impl JobRunner for JobSessions {
             let registration = self.server.cancels.register(4, terminated.clone());
             let startup = Startup {
                 user: owner.clone(),
-                database: database.clone(),
+                database: job.cron().map_or(database, CronCommand::runs_in).clone(),
                 options: BTreeMap::from([("application_name".to_owned(), job.application_name())]),
                 origin: Default::default(),
                 pid: registration.pid,
             };
             let mut session = Session::open(&self.server, Arc::default(), &self.cluster, startup)?;
             session.txn.refresh().await?;
-            session.enter();
-            session.txn.note_activity(&format!("CALL run_job({})", job.id));
             let run = async {
-                session.run_job(job, Commits::AsItGoes).await?;
+                if let Some(command) = job.cron() {
+                    Box::pin(session.run_command(&command.sql)).await?;
+                    session.enter();
+                } else {
+                    session.enter();
+                    session.txn.note_activity(&format!("CALL run_job({})", job.id));
+                    session.run_job(job, Commits::AsItGoes).await?;
+                }
                 session.txn.change(success()).await
             };
             let done = terminated.run_until_cancelled(run).await.unwrap_or_else(|| {
@@ -73,6 +79,24 @@ impl Session {
         done
     }
 
+    /// Runs the statements as one query of a client, but leaves their last transaction open.
+    async fn run_command(&mut self, sql: &str) -> Result<()> {
+        for statement in self.parse(sql)? {
+            let prepared = SqlSession::prepare(self, &statement, &[]).await?;
+            match SqlSession::execute(self, &prepared, Vec::new()).await? {
+                Outcome::Done { .. } => {}
+                Outcome::Rows { mut stream, .. } => while stream.try_next().await?.is_some() {},
+                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => {
+                    return Err(Error::unsupported("COPY with STDIN or STDOUT in a job").hint("Name a file instead."));
+                }
+            }
+        }
+        match self.transaction_status() {
+            TransactionStatus::Idle => Ok(()),
+            _ => Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, "the command has BEGIN without COMMIT")),
+        }
+    }
+
     /// Waits for another session that runs the job. The next run waits for the last of this one's transactions.
     async fn run_in_turn(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let locks = Arc::clone(self.txn.cluster.locks());
@@ -93,6 +117,7 @@ impl Session {
         match &job.action {
             Action::Backup(policy) => Arc::clone(&self.txn.cluster).run_backup(job, policy).await,
             Action::Rules(_) => Err(Error::unsupported("run_job for a group of rules").hint("Wait for its next tick.")),
+            Action::Cron(_) => Err(Error::unsupported("run_job for a job of pg_cron").hint("Run its command itself.")),
             Action::Call(call) => {
                 let arguments =
                     vec![(PgType::Int4, ScalarValue::Int32(Some(job.id as i32))), jsonb(call.config.as_deref())];

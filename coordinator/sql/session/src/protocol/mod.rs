@@ -299,6 +299,13 @@ impl SqlSession for Session {
         self.txn.variables.idle_timeout(self.transaction_status() != TransactionStatus::Idle)
     }
 
+    fn transaction_time_left(&self) -> Option<Duration> {
+        let timeout = self.txn.variables.transaction_timeout()?;
+        let has_begun = self.txn.open.is_some() || self.transaction_status() != TransactionStatus::Idle;
+        let spent_us = if has_begun { self.server.clock.now_us() - self.txn.block.now_us } else { 0 };
+        Some(timeout.saturating_sub(Duration::from_micros(spent_us.try_into().unwrap_or(0))))
+    }
+
     fn statement_timeout(&self) -> Option<Duration> {
         self.txn.variables.statement_timeout()
     }

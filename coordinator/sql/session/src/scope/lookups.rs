@@ -99,6 +99,10 @@ impl binder::Catalog for StatementRelations {
         )
     }
 
+    fn holds_extensions(&self, schema: &str) -> bool {
+        self.catalog.extensions(&self.database).any(|(_, own)| own.schema == schema)
+    }
+
     fn has_extension(&self, schema: Option<&str>, extension: types::Extension) -> bool {
         let Some(home) = self.catalog.home_of(&self.database, extension) else { return false };
         home == schema.unwrap_or("pg_catalog") || (schema.is_none() && self.search_path.iter().any(|own| own == home))
@@ -195,6 +199,12 @@ impl binder::Catalog for StatementRelations {
             query: view.query.bound_as(&view.name)?.clone(),
             is_barrier: view.is_barrier,
             check_option: view.check_option,
+            triggered: view
+                .triggers
+                .iter()
+                .filter(|trigger| trigger.instead)
+                .flat_map(definitions::TriggerDef::commands)
+                .collect(),
         })
     }
 

@@ -23,7 +23,7 @@ use proto::{ChunkStats, ReplicaId, Shortcut, TableId};
 use service::access::Line;
 use service::statistics::StatementStatistics;
 use service::{Notice, Statements};
-use settings::{SERVER_VERSION, Shown, Variables};
+use settings::{Shown, Variables};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use tree::Stored;
@@ -306,7 +306,7 @@ impl SystemCatalog for System {
     }
 
     fn server_version(&self) -> String {
-        format!("{SERVER_VERSION} (Seriatim {})", env!("CARGO_PKG_VERSION"))
+        format!("{} (Seriatim {})", self.setting("server_version").unwrap_or_default(), env!("CARGO_PKG_VERSION"))
     }
 
     fn now_us(&self) -> i64 {

@@ -46,6 +46,7 @@ impl Session {
             Ending::Rollback => Ok(None),
         };
         self.writes.pending_keys.lock().clear();
+        self.writes.deferred_triggers = Default::default();
         self.writes.fired.lock().clear();
         // A statement that was cancelled has not counted back.
         self.nesting.procedures_depth = 0;
@@ -96,6 +97,7 @@ impl Session {
         if self.txn.block.state == BlockState::Open && self.txn.open.is_some() && self.txn.cluster.has_ended() {
             return Err(lease_lost());
         }
+        write::run_deferred_triggers(self, true).await?;
         temporary::run_on_commit(&mut self.txn).await?;
         write::run_deferred_checks(self, true).await?;
         self.check_staged().await?;

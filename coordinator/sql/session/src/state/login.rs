@@ -94,7 +94,7 @@ fn check_room(
     Ok(())
 }
 
-/// What is set before the first statement: by the database, the role, and the client. RESET goes back to it.
+/// What is set before the first statement: by ALTER SYSTEM, the database, the role, and the client. RESET goes back to it.
 ///
 /// # Errors
 /// Of a setting that the client sends. One of the role or the database is left out with a warning, unless leaving it out
@@ -107,6 +107,9 @@ fn first_variables(
     startup: &Startup,
 ) -> Result<(Variables, Vec<Notice>)> {
     let (mut variables, mut notices, mut refused) = (Variables::default(), Vec::new(), None);
+    if !catalog.reports_new_versions() {
+        variables.use_former_versions();
+    }
     for (name, value) in options.configuration.settings().iter() {
         // They were checked when the file was read.
         let _ = variables.set_configured(name, value);
@@ -123,7 +126,7 @@ fn first_variables(
         _ => variables.set_start(name, value),
     };
     let own_database = role.database_settings.get(&startup.database);
-    let layers = [Some(&database.settings), Some(&role.settings), own_database];
+    let layers = [Some(catalog.settings()), Some(&database.settings), Some(&role.settings), own_database];
     for (name, value) in layers.into_iter().flatten().flatten() {
         match start(&mut variables, &name.to_ascii_lowercase(), value) {
             Err(error) if name == ISOLATION => refused = Some(error),
@@ -147,6 +150,7 @@ fn first_variables(
         let hint = format!("Connect with options='-c {ISOLATION}=repeatable\\ read', and use ALTER ROLE … RESET.");
         return Err(refused.hint(hint));
     }
+    variables.report_version(startup.options.keys());
     let is_superuser = catalog.is_superuser(variables.current_user());
     variables.set_base("is_superuser", if is_superuser { "on" } else { "off" });
     Ok((variables, notices))

@@ -253,6 +253,8 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
         false => taken.missing_in(session, target).await?,
     };
     let Some(mut gone) = gone else { return Ok(()) };
+    let sets_some = keys.event == KeyEvent::Deleted && !key.set_on_delete.is_empty();
+    let set = if sets_some { &key.set_on_delete } else { &key.columns };
     match keys.action() {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {}
         // The rows were added after the transaction's snapshot, so it has not meant to change them.
@@ -264,9 +266,9 @@ async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()
             return change_referring(session, source, &gone, Change::Remove).await;
         }
         ReferenceAction::Cascade => return change_referring(session, source, &gone, Change::SetNewKey).await,
-        ReferenceAction::SetNull => return change_referring(session, source, &gone, Change::SetNull).await,
+        ReferenceAction::SetNull => return change_referring(session, source, &gone, Change::SetNull(set)).await,
         ReferenceAction::SetDefault => {
-            change_referring(session, source, &gone, Change::SetDefault).await?;
+            change_referring(session, source, &gone, Change::SetDefault(set)).await?;
             // The default may be one of the keys that went.
             session.refresh().await?;
             match taken.missing_in(session, target).await? {

@@ -11,43 +11,51 @@ use arrow::array::new_null_array;
 use futures::TryStreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::target::ADDRESS;
-use proto::Result;
+use proto::{ColumnId, Result};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum Change<'a> {
     Remove,
-    SetNull,
-    SetDefault,
+    /// These two have the columns that they set.
+    SetNull(&'a [ColumnId]),
+    SetDefault(&'a [ColumnId]),
     SetNewKey,
 }
 
 /// Removes the rows that refer to these keys, or gives them other values there. The table's defaults, checks and BEFORE
 /// triggers run as its owner. Its AFTER triggers fire later, as the caller.
-pub(super) async fn change_referring(session: &mut Session, key: Place<'_>, gone: &KeyRows, how: Change) -> Result<()> {
+pub(super) async fn change_referring(
+    session: &mut Session,
+    key: Place<'_>,
+    gone: &KeyRows,
+    how: Change<'_>,
+) -> Result<()> {
     let undo = session.act_as(&key.table.owner).await?;
     let changed = Box::pin(change_rows(session, key, gone, how)).await;
     undo(session);
     changed
 }
 
-async fn change_rows(session: &mut Session, key: Place<'_>, gone: &KeyRows, how: Change) -> Result<()> {
+async fn change_rows(session: &mut Session, key: Place<'_>, gone: &KeyRows, how: Change<'_>) -> Result<()> {
     let table = key.table;
-    let event = if how == Change::Remove { Event::DELETE } else { Event::update(table, key.columns.to_vec()) };
+    let columns = if let Change::SetNull(set) | Change::SetDefault(set) = how { set } else { key.columns };
+    let sets_defaults = matches!(how, Change::SetDefault(_));
+    let event = if how == Change::Remove { Event::DELETE } else { Event::update(table, columns.to_vec()) };
     let (writing, mut writer) = (event.writing, Writer::new(session, table));
-    writer.runs_queries = how == Change::SetDefault;
+    writer.runs_queries = sets_defaults;
     writer.begin(session, &Target::of_system(Arc::clone(table), &table.name), &[event]).await?;
     let (coercion, mut met) = (RowCoercion::new(table, session.times()?), Met::default());
-    let places = key.columns.iter().filter_map(|id| table.position(*id)).collect::<Vec<_>>();
+    let places = columns.iter().filter_map(|id| table.position(*id)).collect::<Vec<_>>();
     let mut rows = writer.input(gone.rows_in(session, key).await?).await?;
     while let Some(batch) = rows.try_next().await? {
         let batch = taken(&batch, &met.first(&Addresses::of(&batch)?))?;
         let old = coercion.fit_columns(&batch.columns()[ADDRESS.len()..])?;
         let mut values = batch.columns()[ADDRESS.len() + table.columns.len()..].to_vec();
-        if matches!(how, Change::SetNull | Change::SetDefault) {
+        if matches!(how, Change::SetNull(_) | Change::SetDefault(_)) {
             for place in &places {
                 let column = &table.columns[*place];
-                match column.default.as_ref().filter(|_| how == Change::SetDefault) {
+                match column.default.as_ref().filter(|_| sets_defaults) {
                     Some(default) => {
                         let default = RowExpressions::of_table(session, table, &[default]).await?;
                         values.extend(default.values(Some(session), &old).await?);

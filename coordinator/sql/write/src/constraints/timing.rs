@@ -27,6 +27,11 @@ pub async fn set_constraints(
             // `None` for one that is not deferrable.
             let found = tables.filter_map(|table| match table.constraint(name) {
                 Some(constraint) => Some(constraint.is_deferred().map(|_| constraint.oid())),
+                None if let Some(own) =
+                    table.triggers.iter().find(|own| own.name == *name && own.constraint.is_some()) =>
+                {
+                    Some(own.is_deferred().map(|_| own.oid))
+                }
                 None => table.key(name).map(|_| None),
             });
             Some(found.collect::<Vec<_>>()).filter(|found| !found.is_empty())
@@ -50,5 +55,6 @@ pub async fn set_constraints(
         }
     }
     check_pending(session, false).await?;
+    crate::triggers::run_deferred_triggers(session, false).await?;
     if deferred { Ok(()) } else { super::check_deferred(session, false).await }
 }

@@ -61,8 +61,15 @@ impl Timing {
     }
 
     pub fn defers_any(&self, constraint: definitions::Constraint<'_>) -> bool {
-        let said = || self.named.get(&constraint.oid()).copied().or(self.all);
-        constraint.is_deferred().is_some_and(|initially| said().unwrap_or(initially))
+        self.defers_oid(constraint.oid(), constraint.is_deferred())
+    }
+
+    pub fn defers_trigger(&self, trigger: &definitions::TriggerDef) -> bool {
+        self.defers_oid(trigger.oid, trigger.is_deferred())
+    }
+
+    fn defers_oid(&self, oid: u32, initially: Option<bool>) -> bool {
+        initially.is_some_and(|initially| self.named.get(&oid).copied().or(self.all).unwrap_or(initially))
     }
 }
 

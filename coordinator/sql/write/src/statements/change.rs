@@ -46,15 +46,16 @@ impl ChangePlan {
     /// What is to be done with rows that the query has found.
     fn changes(&self, batch: &RecordBatch, coercion: &RowCoercion<'_>, constants: &Constants) -> Result<Changes> {
         let (writing, has_time) = (self.event.writing, self.target.table.hypertable.is_some());
-        let old_from = ADDRESS + usize::from(has_time);
+        let is_stored = !self.target.table.has_instead_triggers();
+        let old_from = if is_stored { ADDRESS + usize::from(has_time) } else { 0 };
         let new_from = old_from + self.old.len();
-        let mut addresses = Addresses::of(batch)?;
+        let mut addresses = is_stored.then(|| Addresses::of(batch)).transpose()?;
         if has_time {
-            addresses = addresses.at_times(batch.column(ADDRESS))?;
+            addresses = addresses.map(|own| own.at_times(batch.column(ADDRESS))).transpose()?;
         }
         let from = |first: usize| batch.project(&(first..batch.num_columns()).collect::<Vec<_>>()).map_err(internal);
         Ok(Changes {
-            addresses: Some(addresses.into_batch()),
+            addresses: addresses.map(Addresses::into_batch),
             old: coercion.partial(&self.old, &batch.columns()[old_from..])?,
             new: (writing != Writing::Delete)
                 .then(|| self.new.rows(coercion, &from(new_from)?, constants))
@@ -70,6 +71,9 @@ impl ChangePlan {
         let verb = if self.event.writing == Writing::Update { "Update" } else { "Delete" };
         let alias = if self.target.alias == table.name { String::new() } else { format!(" {}", self.target.alias) };
         let mut node = PlanNode::new(Title::new(verb).on(format!("{}{alias}", table.name)));
+        if table.has_instead_triggers() {
+            return node;
+        }
         node.tell_text("Removals staged", "on the data node of each row's chunk");
         if self.event.writing == Writing::Update {
             let name = |id| table.column_by_id(id).map(|column| column.name.clone());
@@ -105,7 +109,8 @@ pub(crate) async fn prepare(
     };
     let (is_update, returning) = (event.writing == Writing::Update, bound.write.returning.as_ref());
     let old = if returning.is_some() && !is_update { (0..row.len()).collect() } else { event.old_columns(table) };
-    let mut values = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
+    let is_stored = !bound.write.target.is_view;
+    let mut values = bound.write.target.address.iter().filter(|_| is_stored).map(Column::read).collect::<Vec<_>>();
     values.extend(columns(table, row, table.hypertable.as_ref().map(|hypertable| hypertable.time_column).as_slice()));
     let (new, read) = NewRow::of(if is_update { updated(table, row, set) } else { Vec::new() });
     values.extend(old.iter().map(|at| row[*at].read()).chain(read));
@@ -135,7 +140,7 @@ pub(crate) async fn prepare(
         keyed: KeyedWrite::of_change(table, &bound.write.target, change)
             .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty() && returning.drawn.is_empty()))
             .map(KeyedPlan::new),
-        joined: change.is_joined,
+        joined: change.is_joined && is_stored,
         old,
         event,
         new,

@@ -123,7 +123,7 @@ pub(crate) async fn prepare(
             InsertInput::Query(session.prepare(query, &LocalRelations::default()).await?)
         }
     };
-    let conflict = match &insert.conflict {
+    let conflict = match insert.conflict.as_ref().filter(|_| !bound.write.target.is_view) {
         Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target, &[])).await?),
         None => None,
     };

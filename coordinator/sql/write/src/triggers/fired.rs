@@ -116,13 +116,18 @@ async fn run_for_each(
         *session.triggers_depth() = depth + u32::from(is_of_action);
         let own = function.body.selected(session, &records, rows.count()).await;
         *session.triggers_depth() = depth;
-        selected.push(own?);
+        let waits = session.state().pending_keys.lock().timing.defers_trigger(&function.trigger);
+        selected.push((own?, waits.then(|| Arc::new((function.clone(), records.clone())))));
     }
     for row in 0..rows.count() {
-        for (function, selected) in functions.iter().zip(&selected) {
-            if is_selected(selected.as_ref(), row) {
-                session.state().transition = transitions.of(function).await?;
-                function.run(session, &records, row).await?;
+        for (function, (selected, deferred)) in functions.iter().zip(&selected) {
+            match deferred {
+                _ if !is_selected(selected.as_ref(), row) => {}
+                Some(batch) => super::deferred::defer(session, batch, row).await?,
+                None => {
+                    session.state().transition = transitions.of(function).await?;
+                    function.run(session, &records, row).await?;
+                }
             }
         }
     }

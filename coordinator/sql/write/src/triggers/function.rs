@@ -138,8 +138,10 @@ impl RowFunction {
                 returned.push(unchanged.slice(row, 1));
                 continue;
             }
-            let (would_see, outer) =
-                (self.function.volatility == 'v' && (follows_others || row > 0), session.state().unstored.len());
+            let (would_see, outer) = (
+                !self.trigger.instead && self.function.volatility == 'v' && (follows_others || row > 0),
+                session.state().unstored.len(),
+            );
             session.state().unstored.extend(would_see.then_some(self.table.id));
             let record = self.run(session, &records, row).await;
             session.state().unstored.truncate(outer);

@@ -1,6 +1,6 @@
 //! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
 //! row by row (`function`). AFTER triggers run when the statement is done (`fired`, `queue`), and may read all its rows
-//! as `transition` tables.
+//! as `transition` tables. Constraint triggers may be `deferred`.
 //!
 //! Invariants
 //! - Triggers of one kind fire in the order of their names. A BEFORE trigger takes a whole batch before the next one does, unless
@@ -8,11 +8,13 @@
 //! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
 //!   (`RowFunction::run`).
 
+mod deferred;
 mod fired;
 mod function;
 mod queue;
 mod transition;
 
+pub use deferred::{DeferredTriggers, run_deferred_triggers};
 pub use fired::{Fired, run_fired};
 pub use function::{Records, Selected, TriggerBody};
 

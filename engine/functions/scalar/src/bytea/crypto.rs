@@ -101,7 +101,7 @@ fn hmacs(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(codes.collect::<Result<BinaryArray>>()?))
 }
 
-fn random(count: usize) -> Vec<u8> {
+pub(super) fn random(count: usize) -> Vec<u8> {
     std::iter::repeat_with(|| SystemRng.next_u64()).flat_map(u64::to_le_bytes).take(count).collect()
 }
 

@@ -5,6 +5,7 @@ mod bits;
 mod crypto;
 mod encoding;
 pub mod hash;
+mod passwords;
 mod size;
 
 use crate::scalar::Function;
@@ -14,6 +15,7 @@ pub(crate) fn functions() -> Vec<Function> {
         bit_strings::functions(),
         bits::functions(),
         crypto::functions(),
+        passwords::functions(),
         encoding::functions(),
         hash::functions(),
         size::functions(),

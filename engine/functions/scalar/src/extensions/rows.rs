@@ -3,10 +3,13 @@
 use crate::raise;
 use crate::scalar::Call;
 use crate::scalar::output::Output;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Float32Array, Float64Array, Int32Array};
-use arrow::datatypes::{DataType, Float64Type, Int32Type};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, Float32Array, Float64Array, Int32Array, Int64Array, UInt32Array,
+};
+use arrow::datatypes::{DataType, Float32Type, Float64Type, Int32Type, Int64Type, UInt32Type};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use textsearch::{Configuration, HeadlineOptions, Query, Vector, Weight};
 use types::pg_type::cube::Cube;
 use types::pg_type::point::Point;
 
@@ -97,28 +100,49 @@ macro_rules! numbers {
 
 numbers! {
     bool: Boolean, BooleanArray;
-    f32: Float32, Float32Array;
+    f32: Float32, Float32Array, Float32Type;
     f64: Float64, Float64Array, Float64Type;
     i32: Int32, Int32Array, Int32Type;
+    i64: Int64, Int64Array, Int64Type;
+    u32: UInt32, UInt32Array, UInt32Type;
+}
+
+impl Argument for bool {
+    fn arrow() -> DataType {
+        DataType::Boolean
+    }
+
+    fn read(values: &ArrayRef, row: usize) -> Result<bool> {
+        Ok(values.as_boolean().value(row))
+    }
 }
 
 macro_rules! texts {
-    ($($ty:ty),+) => {$(
+    ($($ty:ty: $read:expr $(, $write:expr)?;)+) => {$(
         impl Argument for $ty {
             fn read(values: &ArrayRef, row: usize) -> Result<Self> {
-                <$ty>::parse(values.as_string::<i32>().value(row))
+                $read(values.as_string::<i32>().value(row))
             }
         }
 
-        impl Returned for $ty {
+        $(impl Returned for $ty {
             fn column(call: &Call, values: impl Iterator<Item = Result<Option<Self>>>) -> Column {
-                Output::try_of(call, values.map(|value| Some(value.transpose()?.map(|it| it.text()))))?.texts()
+                Output::try_of(call, values.map(|value| Some(value.transpose()?.map($write))))?.texts()
             }
-        }
+        })?
     )+};
 }
 
-texts!(Cube, Point);
+texts! {
+    String: |text: &str| Ok(text.to_owned()), std::convert::identity;
+    Cube: Cube::parse, |cube| cube.text();
+    Point: Point::parse, Point::text;
+    Vector: Vector::parse, |vector| vector.to_string();
+    Query: Query::parse, |query| query.to_string();
+    Configuration: Configuration::parse;
+    HeadlineOptions: HeadlineOptions::parse;
+    Weight: Weight::parse;
+}
 
 impl<T: Returned> Returned for Option<T> {
     const ARROW: DataType = T::ARROW;

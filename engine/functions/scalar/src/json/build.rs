@@ -21,10 +21,14 @@ pub fn functions() -> Vec<Function> {
     vec![
         Function::new("to_json", one, |call| values(call, Form::Json)).returns(PgType::Json).typed(),
         Function::new("to_jsonb", one, |call| values(call, Form::Jsonb)).returns(PgType::Jsonb).typed(),
-        Function::new("json_build_object", any, |call| object(call, false)).returns(PgType::Json).typed(),
-        Function::new("jsonb_build_object", any, |call| object(call, true)).returns(PgType::Jsonb).typed(),
-        Function::new("json_build_array", any, |call| array(call, false)).returns(PgType::Json).typed(),
-        Function::new("jsonb_build_array", any, |call| array(call, true)).returns(PgType::Jsonb).typed(),
+        Function::new("json_build_object", any, |call| object(call, false, Nulls::Kept)).returns(PgType::Json).typed(),
+        Function::new("jsonb_build_object", any, |call| object(call, true, Nulls::Kept)).returns(PgType::Jsonb).typed(),
+        Function::new("json_build_array", any, |call| array(call, false, Nulls::Kept)).returns(PgType::Json).typed(),
+        Function::new("jsonb_build_array", any, |call| array(call, true, Nulls::Kept)).returns(PgType::Jsonb).typed(),
+        Function::new("json_array", any, |call| array(call, false, Nulls::Absent)).returns(PgType::Json).typed(),
+        Function::new("json_object_without_nulls", any, |call| object(call, false, Nulls::Absent))
+            .returns(PgType::Json)
+            .typed(),
         Function::new("row_to_json", row_types, lines).returns(PgType::Json).typed(),
         Function::new("array_to_json", array_types, lines).returns(PgType::Json).typed(),
         // What aggregates are made of: one value, one pair, and the brackets around all of them.
@@ -33,6 +37,12 @@ pub fn functions() -> Vec<Function> {
         Function::fixed("json_enclosed", [TEXT, TEXT, TEXT], TEXT, |call| enclosed(call, false)).returns(PgType::Json),
         Function::fixed("jsonb_enclosed", [TEXT, TEXT, TEXT], TEXT, |call| enclosed(call, true)).returns(PgType::Jsonb),
     ]
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Nulls {
+    Kept,
+    Absent,
 }
 
 fn one(types: &[DataType]) -> Option<Overload> {
@@ -236,12 +246,13 @@ fn in_lines(text: &str) -> Result<String, Error> {
     Ok(out)
 }
 
-fn array(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
+fn array(call: &Call, is_jsonb: bool, nulls: Nulls) -> Result<ArrayRef> {
     let writers = (0..call.args.len()).map(|index| JsonWriter::of(call, index)).collect::<Result<Vec<_>>>()?;
     let mut output = Output::new(call);
     for row in 0..call.rows {
         let mut text = "[".to_owned();
-        for (index, writer) in writers.iter().enumerate() {
+        for (index, writer) in writers.iter().filter(|writer| nulls == Nulls::Kept || !writer.is_null(row)).enumerate()
+        {
             text.push_str(if index > 0 { ", " } else { "" });
             writer.write(row, &mut text)?;
         }
@@ -251,7 +262,7 @@ fn array(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
     output.texts()
 }
 
-fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
+fn object(call: &Call, is_jsonb: bool, nulls: Nulls) -> Result<ArrayRef> {
     if call.args.len() % 2 == 1 {
         let name = if is_jsonb { "jsonb_build_object" } else { "json_build_object" };
         let hint = format!("The arguments of {name}() must consist of alternating keys and values.");
@@ -269,8 +280,10 @@ fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
                     false => invalid(format!("argument {position} cannot be null")).hint("Object keys should be text."),
                 }));
             }
-            text.push_str(if index > 0 { ", " } else { "" });
-            pair_text(pair, row, &mut text)?;
+            if nulls == Nulls::Kept || !pair[1].is_null(row) {
+                text.push_str(if text.len() > 1 { ", " } else { "" });
+                pair_text(pair, row, &mut text)?;
+            }
         }
         text.push('}');
         output.append_option(Some(finished(text, is_jsonb)?))?;

@@ -83,7 +83,7 @@ fn each(call: &Call, is_operator: bool, mut take: impl FnMut(Option<Found>) -> R
             Err(Stop::Soft(error)) => Some(error),
             Err(Stop::Hard(error)) => return Err(raise(error)),
         };
-        take(Some(Found { values, stopped, is_strict: path.is_strict, silent }))?;
+        take(Some(Found { values, stopped, is_strict: path.tree.is_strict, silent }))?;
     }
     Ok(())
 }

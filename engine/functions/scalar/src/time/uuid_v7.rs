@@ -10,6 +10,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::Expr;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use types::{PgType, parse_uuid, uuid_text, uuid_time};
 
 /// `uuid_timestamp` that fails for other versions. It is the time that `time_bucket` takes from a UUID.
@@ -31,6 +32,10 @@ pub fn functions() -> Vec<Function> {
         Function::fixed(BOUNDARY, [timestamptz()], TEXT, of_times).returns(PgType::Uuid),
         Function::fixed(RANDOM, [timestamptz(), TEXT], TEXT, of_times).returns(PgType::Uuid),
         checked_time(),
+        Function::fixed("uuidv7", [timestamptz(), timestamptz(), TEXT], TEXT, ascending)
+            .returns(PgType::Uuid)
+            .volatile(),
+        Function::fixed("uuid_extract_timestamp", [TEXT], timestamptz(), times_of_any_version),
         Function::fixed("uuid_timestamp", [TEXT], timestamptz(), |call| times(call, false)),
         Function::fixed("uuid_timestamp_micros", [TEXT], timestamptz(), |call| times(call, true)),
         Function::fixed("uuid_version", [TEXT], INT4, versions),
@@ -57,18 +62,45 @@ pub fn source_of(time: &Expr) -> Option<&Expr> {
 /// Without a second argument the random bits are zero, which gives the lowest UUID of each time.
 fn of_times(call: &Call) -> Result<ArrayRef> {
     let random = if call.args.len() > 1 { uuids(call, 1)? } else { vec![None; call.rows] };
-    let uuid = |us: i64, random: u128| -> Result<String> {
-        let Some(us) = u128::try_from(us).ok().filter(|us| *us / 1000 < (1 << 48)) else {
-            return Err(raise(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamp out of range for a UUID")));
-        };
-        let time = ((us / 1000) << MILLISECONDS_SHIFT) | ((us % 1000 * FRACTIONS / 1000) << FRACTION_SHIFT);
-        let uuid: u128 = time | (7 << VERSION_SHIFT) | (RFC_VARIANT << VARIANT_SHIFT) | (random % (1 << VARIANT_SHIFT));
-        Ok(uuid_text(&uuid.to_be_bytes()))
-    };
     let times = call.array(0)?;
     let pairs = times.as_primitive::<TimestampMicrosecondType>().iter().zip(random);
-    let uuids = pairs.map(|(us, random)| us.map(|us| uuid(us, random.unwrap_or(0))).transpose());
+    let uuids = pairs.map(|(us, random)| us.map(|us| uuid_of(us, random.unwrap_or(0))).transpose());
     Ok(Arc::new(uuids.collect::<Result<StringArray>>()?))
+}
+
+fn uuid_of(us: i64, random: u128) -> Result<String> {
+    let Some(us) = u128::try_from(us).ok().filter(|us| *us / 1000 < (1 << 48)) else {
+        return Err(raise(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamp out of range for a UUID")));
+    };
+    let time = ((us / 1000) << MILLISECONDS_SHIFT) | ((us % 1000 * FRACTIONS / 1000) << FRACTION_SHIFT);
+    let uuid: u128 = time | (7 << VERSION_SHIFT) | (RFC_VARIANT << VARIANT_SHIFT) | (random % (1 << VARIANT_SHIFT));
+    Ok(uuid_text(&uuid.to_be_bytes()))
+}
+
+/// PostgreSQL's `uuidv7`, of the shifted time, the time itself and a random UUID. Programs sort by these ids, so each of a process
+/// takes a later microsecond than the one before.
+fn ascending(call: &Call) -> Result<ArrayRef> {
+    static NEXT_US: AtomicI64 = AtomicI64::new(0);
+    let (shifted, now) = (call.array(0)?, call.array(1)?);
+    let times =
+        shifted.as_primitive::<TimestampMicrosecondType>().iter().zip(now.as_primitive::<TimestampMicrosecondType>());
+    let all = times.zip(uuids(call, 2)?).map(|((shifted_us, now_us), random)| {
+        NEXT_US.fetch_max(now_us?, Ordering::Relaxed);
+        Some(uuid_of(shifted_us?.saturating_add(NEXT_US.fetch_add(1, Ordering::Relaxed) - now_us?), random?))
+    });
+    Ok(Arc::new(all.map(Option::transpose).collect::<Result<StringArray>>()?))
+}
+
+/// Version 1 counts tenths of microseconds since 1582-10-15, in three fields with the lowest first.
+fn times_of_any_version(call: &Call) -> Result<ArrayRef> {
+    const GREGORIAN_US: i64 = -12_219_292_800_000_000;
+    let time = |uuid: u128| match version(uuid)? {
+        1 => Some(GREGORIAN_US + (uuid >> 96 | (uuid >> 80 & 0xffff) << 32 | (uuid >> 64 & 0xfff) << 48) as i64 / 10),
+        7 => Some((uuid >> MILLISECONDS_SHIFT) as i64 * 1000),
+        _ => None,
+    };
+    let times = uuids(call, 0)?.into_iter().map(|uuid| uuid.and_then(time));
+    Ok(Arc::new(times.collect::<TimestampMicrosecondArray>().with_data_type(call.result.clone())))
 }
 
 /// NULL for another version.

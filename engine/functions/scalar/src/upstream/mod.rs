@@ -28,7 +28,7 @@ pub(crate) const SCALARS: &[&str] = &[
     "array_append", "array_cat", "array_concat", "array_element", "array_has", "array_has_all",
     "array_has_any", "array_max", "array_min",
     "array_prepend", "array_remove_all", "array_replace_all", "array_slice",
-    "cardinality", "make_array", "string_to_array", "array_distinct", "array_any_value", "array_sort",
+    "cardinality", "make_array", "string_to_array", "array_distinct", "array_any_value", "array_sort", "array_reverse",
     // lowering and the optimizer call these
     "get_field", "named_struct", "struct",
 ];

@@ -283,6 +283,7 @@ pub(crate) fn request(
         row_security: _,
         is_replica: _,
         decimal_extract: _,
+        reported_versions: _,
         shuffle: _,
         aggregates: _,
     } = &context.settings;

@@ -111,6 +111,11 @@ impl Catalog for Planner<'_> {
         self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
     }
 
+    fn holds_extensions(&self, schema: &str) -> bool {
+        let schema = schema.to_owned();
+        self.asked(format!("extensions in {schema:?}"), move |it| it.holds_extensions(&schema))
+    }
+
     fn has_extension(&self, schema: Option<&str>, extension: types::Extension) -> bool {
         let schema = schema.map(str::to_owned);
         self.asked(format!("{extension:?} in {schema:?}"), move |it| it.has_extension(schema.as_deref(), extension))

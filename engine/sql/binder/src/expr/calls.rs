@@ -6,7 +6,7 @@ use crate::scope::{Clause, Role};
 use crate::unsupported::with_hint;
 use proto::{Error, Result};
 use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
-use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, resolve_function};
+use tree::signatures::{Argument, CallForm, Formula, Kind, Passed, Resolved, Unresolved, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
 use types::PgType;
 
@@ -113,6 +113,13 @@ impl Binder<'_> {
     /// A name in a schema without built-in functions stays whole, so that no signature has it.
     pub(crate) fn function_name(&self, name: &ast::QualifiedName) -> Result<String> {
         Ok(match self.qualified(name.parts())? {
+            // pgcrypto has its own copy of `gen_random_uuid`.
+            (Some(schema), name)
+                if (tree::signatures::is_of_extension(&name) || name == "gen_random_uuid")
+                    && self.environment.catalog.holds_extensions(&schema) =>
+            {
+                name
+            }
             (Some(schema), name)
                 if !FUNCTION_SCHEMAS.contains(&schema.as_str()) && !self.is_installed(Some(&schema), &name) =>
             {
@@ -159,9 +166,24 @@ impl Binder<'_> {
             true => self.special_call(name, arguments).map(Called::Value),
             false => {
                 let bound = self.resolve(name, arguments, CallForm::default())?;
-                self.with_own_subscripts(bound)
+                let implementation = bound.call.function.implementation;
+                match tree::signatures::formulas().get(implementation).filter(|_| implementation != name) {
+                    Some(formula) => self.expanded(name, formula, bound.call.args).map(Called::Value),
+                    None => self.with_own_subscripts(bound),
+                }
             }
         }
+    }
+
+    /// The formula in the place of a call. It must not compute a volatile argument twice.
+    fn expanded(&mut self, name: &str, formula: &Formula, args: Vec<Expr>) -> Result<Expr> {
+        let is_repeated = |number: usize| formula.sql.matches(&format!("${number}")).count() > 1;
+        if args.iter().zip(1..).any(|(arg, number)| arg.volatility() == Volatility::Volatile && is_repeated(number)) {
+            return Err(
+                Error::unsupported(format!("a volatile argument of {name}")).hint("Compute it in a subquery in FROM.")
+            );
+        }
+        self.formula(name, formula, args.into_iter().map(Given::unnamed).collect())
     }
 
     /// A call that the binder itself makes for some form of SQL.
@@ -209,6 +231,9 @@ impl Binder<'_> {
                 Passed::Default(Some(text)) => self.read(text, ty)?,
                 Passed::Default(None) => Expr::null(ty.clone()),
             });
+        }
+        if super::text_search::uses_default_configuration(resolved.function) {
+            return self.with_default_configuration(resolved.function.name, args);
         }
         self.unrepeatable_count += usize::from(resolved.function.volatility == Volatility::Volatile);
         // A `character(n)` gets its blanks from its type, so `max` must keep the length.

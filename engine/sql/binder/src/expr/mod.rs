@@ -12,6 +12,7 @@ mod ranges;
 mod rows;
 mod special;
 mod subqueries;
+mod text_search;
 mod windows;
 mod zero_based;
 

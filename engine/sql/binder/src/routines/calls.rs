@@ -14,7 +14,7 @@ use syntax::ast;
 use tree::program::assigned;
 use tree::signatures::{
     CallForm, Chosen, Kind, Passed, Unresolved, functions, is_administrative, is_of_extension, resolve_call,
-    resolve_call_with_domains, resolve_function, yields_name,
+    resolve_call_with_domains, resolve_function, unyielding_functions, yields_name,
 };
 use tree::{Body, Call, Coercion, Expr, ExprKind, Function, Query, RoutineForm, Select, Volatility};
 use types::PgType;
@@ -178,14 +178,21 @@ impl Binder<'_> {
             ordered_count,
             ..CallForm::default()
         };
+        let is_installed = yields_name(&name) && self.is_installed(schema.as_deref(), &name);
+        let (unyielding, yielding) = functions(&name).split_at(unyielding_functions(&name).len());
         // Superusers call `create_hypertable` and its relatives with untyped literals, which any overload with `text` fits better.
-        // Nor may a stranger hide a function of `point` or of a created extension from them.
+        // Nor may a stranger hide a function of PostgreSQL or of a created extension from them.
         if !found.is_empty()
             && (schema.is_none() || has_builtins)
-            && (is_administrative(&name)
-                || name == "point"
-                || (yields_name(&name) && self.is_installed(schema.as_deref(), &name)))
-            && !matches!(resolve_function(&name, &signature_arguments(given), form), Err(Unresolved::NoMatch))
+            && match resolve_function(&name, &signature_arguments(given), form) {
+                Err(Unresolved::NoMatch) => false,
+                _ if is_administrative(&name) || is_installed => true,
+                Ok(own) => {
+                    own.function.extension.is_none()
+                        && yielding.as_ptr_range().contains(&std::ptr::from_ref(&*own.function))
+                }
+                Err(_) => false,
+            }
         {
             found.retain(|(_, routine)| !self.environment.catalog.would_escalate(routine.oid));
         }
@@ -193,8 +200,11 @@ impl Binder<'_> {
             return Ok(None);
         }
         // A function of an extension that has not been created is called only if no routine fits.
-        let competes = if yields_name(&name) { self.is_installed(schema.as_deref(), &name) } else { schema.is_none() };
-        let builtins = if competes { functions(&name) } else { &[] };
+        let builtins = match schema {
+            _ if is_installed => yielding,
+            None => unyielding,
+            Some(_) => &[],
+        };
         let overloads = found.iter().map(|(rank, own)| own.overload(*rank)).collect::<Vec<_>>();
         let has_domains = found.iter().flat_map(|(_, own)| &own.parameters).any(|own| own.domains.whole.is_some());
         let domains = given.iter().filter(|_| has_domains).map(|it| self.domain_of(&it.value)).collect::<Vec<_>>();

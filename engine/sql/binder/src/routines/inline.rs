@@ -364,7 +364,7 @@ impl<'a> Inliner<'a> {
         expr.visit_queries(&mut |query| {
             for source in query.sources() {
                 let Rows::Relation(name) = &source.rows else { continue };
-                found |= matches!(self.environment.catalog.writable(name), Ok(Some(crate::Writable::View { .. })));
+                found |= matches!(self.environment.catalog.writable(name), Ok(Some(crate::Writable::View(_))));
             }
         });
         found

@@ -150,7 +150,12 @@ impl Binder<'_> {
         Ok((Expr::new(bound.ty, ExprKind::Call(bound.call)), strict))
     }
 
-    fn formula(&mut self, name: &str, Formula { parameters, sql }: &Formula, given: Vec<Given>) -> Result<Expr> {
+    pub(crate) fn formula(
+        &mut self,
+        name: &str,
+        Formula { parameters, sql }: &Formula,
+        given: Vec<Given>,
+    ) -> Result<Expr> {
         let fits = |(given, ty): (&Given, &PgType)| cast_context(&given.value.ty, ty) == Some(Coercion::Implicit);
         if given.len() != parameters.len() || !given.iter().zip(parameters).all(fits) {
             return Err(no_function(&described(name, &given), Unresolved::NoMatch));

@@ -6,7 +6,7 @@ use crate::query::selection;
 use crate::scope::{Clause, Role};
 use proto::Result;
 use syntax::ast;
-use tree::{Action, Change, Column, Expr, FromEntry, FromItem, JoinKind, RelationName, Right, Rows, Select, Write};
+use tree::{Action, Change, Column, Expr, FromEntry, FromItem, JoinKind, Right, Rows, Select, Write};
 
 /// The clauses of either statement.
 struct Clauses<'a> {
@@ -35,7 +35,7 @@ impl Binder<'_> {
     fn change(&mut self, mut target: Target, clauses: &Clauses) -> Result<Write> {
         let others = self.sources(clauses.from)?;
         let mut names = target.names();
-        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
+        let scanned = target.bound.names_table().then(|| self.scanned_columns(&mut names));
         names.extend(std::mem::take(&mut self.level().namespace))?;
         self.level().namespace = names;
 
@@ -76,12 +76,12 @@ impl Binder<'_> {
     /// The rows of the target that pass the conditions of its views. Each condition has a barrier of its own, because the
     /// owner of one view may not be allowed to see what the view below it hides.
     fn behind_barriers(&mut self, target: &tree::Target, conditions: Vec<Expr>) -> FromItem {
-        let own = target.columns.iter().chain(&target.address).cloned().collect::<Vec<_>>();
+        let own = target.scanned();
         let copies = |binder: &mut Self| -> Vec<Column> {
             own.iter().map(|column| binder.new_column(&column.name, column.ty.clone(), Role::Output)).collect()
         };
         let (mut columns, last) = (copies(self), conditions.len() - 1);
-        let mut from = FromItem::relation(&target.alias, RelationName::Target(target.table), columns.clone());
+        let mut from = target.source_as(columns.clone());
         for (number, mut condition) in conditions.into_iter().enumerate() {
             condition.visit_mut(&mut |part| {
                 if let Some(at) = own.iter().position(|column| Some(column.id) == part.as_column()) {

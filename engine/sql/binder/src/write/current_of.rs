@@ -10,7 +10,7 @@ use types::PgType;
 
 impl Binder<'_> {
     pub(super) fn cursor_name(&self, written: &ast::Ident, target: &Target) -> Result<CursorName> {
-        if !target.bound.views.is_empty() {
+        if !target.bound.names_table() {
             return Err(errors::not_allowed("WHERE CURRENT OF on a view is not implemented")
                 .hint("Use the view's table in the cursor and in this statement."));
         }

@@ -129,8 +129,8 @@ impl Binder<'_> {
         let conflict = written.on_conflict.as_ref().map(|clause| self.conflict(clause, &mut target)).transpose()?;
         let mut names = target.names();
         // RETURNING carries it if it reads it.
-        let xmax = target.bound.views.is_empty().then(|| self.system_column(&mut names, "xmax", types::PgType::Xid));
-        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
+        let xmax = target.bound.names_table().then(|| self.system_column(&mut names, "xmax", types::PgType::Xid));
+        let scanned = target.bound.names_table().then(|| self.scanned_columns(&mut names));
         self.level().namespace = names;
         let mut returning = self.returning(&written.returning, &mut target)?;
         if let (Some(xmax), Some(scanned)) = (xmax, scanned) {

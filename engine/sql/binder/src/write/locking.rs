@@ -96,8 +96,8 @@ impl Binder<'_> {
                 _ => None,
             };
             let Some(found) = found else { return Ok(None) };
-            let is_view = matches!(found, Writable::View { .. });
-            let target = match self.found_target(found, source.name.clone(), "UPDATE") {
+            let is_view = matches!(found, Writable::View(_));
+            let target = match self.found_target(found, source.name.clone(), "SELECT") {
                 Ok(mut target) if !is_view => {
                     target.bound.columns.clone_from(&source.columns);
                     source.columns.extend(target.bound.address.iter().cloned());

@@ -16,7 +16,7 @@ impl Binder<'_> {
         target.bound.needs.push((Right::Select, Vec::new()));
         let Item { from: mut source, names: mut of_source } = self.table_ref(&written.source)?;
         let mut names = target.names();
-        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
+        let scanned = target.bound.names_table().then(|| self.scanned_columns(&mut names));
         names.extend(of_source.clone())?;
         self.level().namespace = names;
         let on = self.in_clause(Clause::Join, |binder| binder.condition("JOIN/ON", &written.condition))?;

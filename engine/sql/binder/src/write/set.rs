@@ -148,7 +148,7 @@ impl Binder<'_> {
                 self.with_part(column, before, part, value)?
             }
             (false, Given::Written(written))
-                if is_default(written) && !target.bound.views.is_empty() && check_settable(column).is_ok() =>
+                if is_default(written) && !target.bound.names_table() && check_settable(column).is_ok() =>
             {
                 self.default_of(&TableColumn { default: column.type_default.clone(), ..column.clone() })?
             }

@@ -13,7 +13,8 @@ use types::PgType;
 #[derive(Debug, Clone)]
 pub enum Writable {
     Table(Table),
-    View { id: TableId, name: String },
+    /// The table has only the names and the columns of the view.
+    View(Table),
 }
 
 #[derive(Debug, Clone)]
@@ -170,7 +171,7 @@ impl Binder<'_> {
         let mut target =
             self.found_target(found, written.alias.as_ref().map_or(name, |alias| alias.name.value.clone()), command)?;
         target.relation.takes_schema = written.alias.is_none();
-        let is_only = written.only && target.bound.views.is_empty();
+        let is_only = written.only && target.bound.names_table();
         if is_only && !self.environment.catalog.has_own_rows(&RelationName::unchecked(target.table.id)) {
             target.conditions.push(Expr::boolean(false));
         }
@@ -180,7 +181,7 @@ impl Binder<'_> {
     pub(crate) fn found_target(&mut self, found: Writable, alias: String, command: &'static str) -> Result<Target> {
         let table = match found {
             Writable::Table(table) => table,
-            Writable::View { id, name } => return self.view_target(id, name, alias, command),
+            Writable::View(view) => return self.view_target(view, alias, command),
         };
         let (columns, mut relation) = self.row_of_table(&table, &alias);
         relation.schema = Some(table.schema.clone());
@@ -194,6 +195,7 @@ impl Binder<'_> {
                 table: table.id,
                 alias,
                 views: Vec::new(),
+                is_view: false,
                 columns,
                 address,
                 needs: Vec::new(),

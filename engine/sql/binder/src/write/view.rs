@@ -20,6 +20,8 @@ pub struct View {
     pub query: StoredQuery,
     pub is_barrier: bool,
     pub check_option: Option<CheckOption>,
+    /// The commands for which it has an INSTEAD OF trigger.
+    pub triggered: Vec<&'static str>,
 }
 
 struct Layer {
@@ -34,24 +36,27 @@ impl Binder<'_> {
     /// `command` names the statement.
     pub(super) fn view_target(
         &mut self,
-        id: TableId,
-        name: String,
+        named: super::target::Table,
         alias: String,
         command: &'static str,
     ) -> Result<Target> {
         if command == "MERGE" {
-            return Err(errors::not_allowed(format!("cannot execute MERGE on relation \"{name}\""))
+            return Err(errors::not_allowed(format!("cannot execute MERGE on relation \"{}\"", named.name))
                 .hint("Write to the view's table instead.")
                 .detail("This operation is not supported for views."));
         }
         let (catalog, mut layers, mut is_cascaded) = (self.environment.catalog, Vec::new(), false);
-        let mut found = Writable::View { id, name };
-        while let Writable::View { id, name } = &found {
+        let (mut found, mut is_view) = (Writable::View(named), false);
+        while let Writable::View(own) = &found {
             if layers.len() == DEPTH_MAX {
                 let message = format!("cannot write through views that are nested more than {DEPTH_MAX} deep");
                 return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
             }
-            let (id, name, view) = (*id, name.clone(), catalog.view(*id)?);
+            let (id, name, view) = (own.id, own.name.clone(), catalog.view(own.id)?);
+            if view.triggered.contains(&command) {
+                (found, is_view) = (Writable::Table(own.clone()), true);
+                break;
+            }
             let base = base_of(id, &simple(&view, &name, command)?);
             found = catalog.writable(&base)?.ok_or_else(lost)?;
             is_cascaded |= view.check_option == Some(CheckOption::Cascaded);
@@ -60,6 +65,7 @@ impl Binder<'_> {
         // The columns of a view may have COLLATE clauses.
         self.collations.are_used = true;
         let mut target = self.found_target(found, alias, command)?;
+        target.bound.is_view = is_view;
         for layer in layers.into_iter().rev() {
             self.seen_through(&mut target, layer, command)?;
         }

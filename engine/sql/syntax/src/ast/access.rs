@@ -35,6 +35,8 @@ pub struct GrantStmt {
     pub grantees: Vec<Ident>,
     /// `WITH GRANT OPTION` or `WITH ADMIN OPTION`. A REVOKE then takes only the option away.
     pub option: bool,
+    /// `WITH INHERIT`, which must be what the members have anyway.
+    pub inherit: Option<bool>,
     pub granted_by: Option<Ident>,
     pub cascade: bool,
     pub location: Location,

@@ -17,6 +17,7 @@ pub enum DdlStmt {
     Truncate(TruncateStmt),
     Index(IndexStmt),
     CreateTrig(CreateTrigStmt),
+    RenameTrigger { table: QualifiedName, old: Ident, new: Ident },
     View(ViewStmt),
     RefreshMatView { name: QualifiedName, concurrently: bool, with_data: bool },
     CreateSeq { name: QualifiedName, temporary: bool, if_not_exists: bool, options: SeqOptions },
@@ -37,6 +38,7 @@ pub enum DdlStmt {
     CreateSchema(CreateSchemaStmt),
     Createdb { name: Ident, if_not_exists: bool, options: Vec<DefElem> },
     AlterDatabaseSet { name: Ident, change: VariableSetStmt },
+    AlterSystem(VariableSetStmt),
     CreateExtension(CreateExtensionStmt),
     CreateRole(CreateRoleStmt),
     AlterRole { name: Ident, options: RoleOptions },
@@ -54,6 +56,18 @@ pub enum DdlStmt {
     Comment(CommentStmt),
     SecLabel { provider: Option<String>, relation: QualifiedName, label: String },
     Drop(DropStmt),
+    Tuning(TuningStmt),
+}
+
+/// A statement that changes only the speed or the storage of PostgreSQL.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TuningStmt {
+    pub tag: &'static str,
+    /// Why there is nothing to do, as a sentence.
+    pub reason: &'static str,
+    /// The table, index, extension or database that must exist.
+    pub object: Option<(ObjectType, QualifiedName)>,
+    pub if_exists: bool,
 }
 
 keywords!(ObjectType {
@@ -120,7 +134,7 @@ pub struct CommentStmt {
     pub is_of_domain: bool,
     pub kind: ObjectType,
     pub object: ObjectWithArgs,
-    /// That of a column, a constraint or a trigger.
+    /// That of a column, a constraint, a trigger or a policy.
     pub table: Option<QualifiedName>,
     pub if_exists: bool,
     pub text: Option<String>,
@@ -134,6 +148,7 @@ pub struct DropStmt {
     pub table: Option<QualifiedName>,
     pub if_exists: bool,
     pub concurrently: bool,
+    /// For a database, it stands for FORCE.
     pub cascade: bool,
 }
 
@@ -288,7 +303,7 @@ pub enum FunctionOption {
     Strict(bool),
     SecurityDefiner(bool),
     Set(VariableSetStmt),
-    /// PARALLEL, COST, ROWS or NOT LEAKPROOF, which only PostgreSQL's planner reads.
+    /// PARALLEL, COST, ROWS or LEAKPROOF, which only PostgreSQL's planner reads.
     ForPlanner,
 }
 

@@ -103,13 +103,24 @@ pub struct Constraint {
 #[derive(Debug, Clone, PartialEq)]
 pub enum ConstrType {
     Null,
-    NotNull,
+    /// With its column.
+    NotNull(Ident),
     Default(Expr),
-    Identity { always: bool, options: Vec<SeqOptElem> },
+    Identity {
+        always: bool,
+        options: Vec<SeqOptElem>,
+    },
     Generated(Expr),
     Check(Expr),
-    Key { is_primary: bool, columns: Vec<Ident>, nulls_distinct: bool },
-    KeyUsingIndex { is_primary: bool, index: Ident },
+    Key {
+        is_primary: bool,
+        columns: Vec<Ident>,
+        nulls_distinct: bool,
+    },
+    KeyUsingIndex {
+        is_primary: bool,
+        index: Ident,
+    },
     Foreign(ForeignKey),
     Exclusion(Exclusion),
 }
@@ -135,6 +146,8 @@ pub struct ForeignKey {
     pub referred_columns: Vec<Ident>,
     pub match_kind: Option<KeyMatch>,
     pub on_delete: Option<KeyAction>,
+    /// The list after `ON DELETE SET NULL` or `SET DEFAULT`.
+    pub set_on_delete: Vec<Ident>,
     pub on_update: Option<KeyAction>,
 }
 
@@ -296,6 +309,9 @@ pub enum ColumnChange {
     DropIdentity {
         if_exists: bool,
     },
+    DropExpression {
+        if_exists: bool,
+    },
     /// `SET STATISTICS` and the other changes to PostgreSQL's files and estimates.
     Storage,
 }
@@ -341,6 +357,8 @@ pub struct CreateTrigStmt {
     pub table: QualifiedName,
     pub transitions: Vec<(TriggerTransition, Ident)>,
     pub each_row: bool,
+    /// Those of a constraint trigger.
+    pub constraint: Option<ConstraintAttributes>,
     pub condition: Option<Expr>,
     pub function: QualifiedName,
     pub arguments: Vec<String>,

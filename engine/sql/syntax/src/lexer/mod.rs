@@ -236,6 +236,9 @@ fn dollar_tag(text: &str) -> Option<&str> {
 
 /// As extensions, `_` may stand between digits and `L` after them.
 fn number_length(bytes: &[u8]) -> usize {
+    if let Some((_, length)) = prefixed_integer(bytes) {
+        return length;
+    }
     let digits = |start: usize| {
         let mut at = after(bytes, start, |byte| byte.is_ascii_digit());
         while at > start && matches!(bytes[at..], [b'_', b'0'..=b'9', ..]) {
@@ -273,6 +276,19 @@ fn operator_length(text: &str) -> usize {
         operator = shorter;
     }
     operator.len()
+}
+
+/// The value and the length of `0x1F`, `0o17` or `0b1_0`.
+fn prefixed_integer(bytes: &[u8]) -> Option<(u128, usize)> {
+    let radix = match bytes {
+        [b'0', b'x' | b'X', ..] => 16,
+        [b'0', b'o' | b'O', ..] => 8,
+        [b'0', b'b' | b'B', ..] => 2,
+        _ => return None,
+    };
+    let end = after(bytes, 2, is_in_word);
+    let digits = std::str::from_utf8(&bytes[2..end]).ok().filter(|it| !it.ends_with('_') && !it.contains("__"))?;
+    Some((u128::from_str_radix(&digits.replace('_', ""), radix).ok()?, end))
 }
 
 #[cfg(test)]

@@ -6,8 +6,12 @@ use proto::{Error, Result, SqlState};
 impl<'a> Token<'a> {
     /// A number without its suffix.
     #[inline]
-    pub(crate) fn digits(&self) -> &'a str {
-        self.text.strip_suffix('L').unwrap_or(self.text)
+    pub(crate) fn digits(&self) -> String {
+        match super::prefixed_integer(self.text.as_bytes()) {
+            Some((value, _)) => value.to_string(),
+            None if self.text.contains('_') => self.text.replace(['_', 'L'], ""),
+            None => self.text.trim_end_matches('L').to_owned(),
+        }
     }
 
     /// The content of a string or a quoted name, a word in lower case, or the text of any other token.
@@ -23,7 +27,7 @@ impl<'a> Token<'a> {
             Kind::QuotedName | Kind::String | Kind::NationalString => {
                 unquoted(self.text).map_err(|error| error.location(self.start))
             }
-            Kind::Number => Ok(self.digits().to_owned()),
+            Kind::Number => Ok(self.digits()),
             _ => Ok(self.text.to_owned()),
         }
     }

@@ -36,6 +36,8 @@ impl<'a> Parser<'a> {
             (name.unwrap_or("btrim"), self.trim_arguments()?)
         } else if let Some(name) = self.substring_name() {
             return self.substring(name, location).map(Some);
+        } else if self.sees_json_constructor() {
+            return self.json_constructor().map(Some);
         } else if self.sees("XMLPARSE (") {
             return self.stop();
         } else {

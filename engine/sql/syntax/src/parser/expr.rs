@@ -7,7 +7,7 @@ use crate::ast::{
     Truth,
 };
 use crate::lexer::{Kind, PREFIX_OPERATORS};
-use proto::{Error, Result};
+use proto::Result;
 
 /// From the loosest to the tightest. All operators associate to the left, even those that PostgreSQL does not allow in a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -223,8 +223,8 @@ impl Parser<'_> {
             Ok(ExprKind::BooleanTest { arg, test, negated })
         } else if self.eat("DISTINCT FROM") {
             Ok(ExprKind::Distinct { left: arg, right: self.boxed_above(Precedence::Is)?, negated })
-        } else if self.sees("JSON") {
-            Err(Error::unsupported("IS JSON").hint("Write TRY_CAST(value AS jsonb) IS NOT NULL."))
+        } else if self.eat("JSON") {
+            Ok(self.json_test(*arg, negated))
         } else {
             self.stop()
         }

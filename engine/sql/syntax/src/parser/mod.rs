@@ -11,6 +11,7 @@ mod ddl;
 mod expr;
 mod former;
 mod ignored;
+mod json;
 mod names;
 mod operand;
 mod query;

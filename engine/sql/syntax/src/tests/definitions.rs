@@ -96,8 +96,15 @@ text!(DdlStmt, |it| match it {
         sql!(word(!it.nulls_distinct, "NULLS NOT DISTINCT"), clause("WHERE ", &it.predicate))
     ),
     DdlStmt::CreateTrig(it) => sql!(
-        sql!(create(it.or_replace, false), "TRIGGER", it.name, it.timing, separated(&it.events, " OR ")),
-        sql!("ON", it.table, word(!it.transitions.is_empty(), "REFERENCING")),
+        sql!(
+            create(it.or_replace, false),
+            word(it.constraint.is_some(), "CONSTRAINT"),
+            "TRIGGER",
+            it.name,
+            it.timing,
+            separated(&it.events, " OR ")
+        ),
+        sql!("ON", it.table, clause("", it.constraint), word(!it.transitions.is_empty(), "REFERENCING")),
         separated(it.transitions.iter().map(|(transition, name)| sql!(transition, name)), " "),
         sql!(word(it.each_row, "FOR EACH ROW"), around("WHEN (", &it.condition, ")")),
         sql!("EXECUTE FUNCTION", it.function, enclosed(it.arguments.iter().map(|text| literal(text))))
@@ -184,6 +191,19 @@ text!(DdlStmt, |it| match it {
         let options = options.iter().map(|option| sql!(option, word(option.value.is_none(), "DEFAULT")));
         sql!("CREATE DATABASE", name, separated(options, " "))
     }
+    DdlStmt::RenameTrigger { table, old, new } => sql!("ALTER TRIGGER", old, "ON", table, "RENAME TO", new),
+    DdlStmt::AlterSystem(change) => sql!("ALTER SYSTEM", change),
+    // The tree keeps too little of it, so any statement of its kind will do.
+    DdlStmt::Tuning(it) => match (it.tag, &it.object) {
+        (tag, Some((ObjectType::Table, name))) => sql!(tag, "ON a FROM", name),
+        (tag, Some((ObjectType::Index, name))) => sql!(tag, optional(it.if_exists), name, "RESET (a)"),
+        (tag, Some((ObjectType::Extension, name))) => sql!(tag, name, "UPDATE"),
+        (tag, Some((_, name))) => sql!(tag, name, "REFRESH COLLATION VERSION"),
+        ("COMMENT", None) => sql!("COMMENT ON STATISTICS a IS NULL"),
+        (tag @ "ALTER COLLATION", None) => sql!(tag, "a REFRESH VERSION"),
+        (tag @ "ALTER STATISTICS", None) => sql!(tag, "a RENAME TO b"),
+        (tag, None) => sql!(tag, "IF EXISTS a", word(tag == "DROP RULE", "ON b")),
+    },
     DdlStmt::AlterDatabaseSet { name, change } => sql!("ALTER DATABASE", name, change),
     DdlStmt::CreateExtension(it) => sql!(
         sql!("CREATE EXTENSION", unless_there(it.if_not_exists), it.name),
@@ -235,7 +255,10 @@ text!(DdlStmt, |it| match it {
     DdlStmt::Drop(it) => sql!(
         sql!("DROP", it.kind, word(it.concurrently, "CONCURRENTLY"), optional(it.if_exists)),
         list(it.objects.iter().map(|object| named(it.kind, object))),
-        sql!(clause("ON ", &it.table), cascading(it.cascade))
+        sql!(
+            clause("ON ", &it.table),
+            word(it.cascade, if it.kind == ObjectType::Database { "(FORCE)" } else { "CASCADE" })
+        )
     ),
 });
 
@@ -273,7 +296,9 @@ fn constraint(it: &Constraint, is_of_table: bool) -> String {
     let listed = |columns: &[Ident]| sql!(word(is_of_table, &enclosed(columns)));
     let kind = match &it.kind {
         ConstrType::Null => sql!("NULL"),
-        ConstrType::NotNull => sql!("NOT NULL"),
+        ConstrType::NotNull(column) => {
+            sql!("NOT NULL", listed(std::slice::from_ref(column)).to_string().trim_matches(['(', ')']))
+        }
         ConstrType::Default(value) => format!("DEFAULT ({value})"),
         ConstrType::Identity { always, options } => identity(*always, options),
         ConstrType::Generated(value) => format!("GENERATED ALWAYS AS ({value}) STORED"),
@@ -288,7 +313,11 @@ fn constraint(it: &Constraint, is_of_table: bool) -> String {
         ConstrType::Foreign(key) => sql!(
             sql!(word(is_of_table, "FOREIGN KEY"), listed(&key.columns), "REFERENCES", key.table),
             sql!(around("(", &key.referred_columns, ")"), clause("MATCH ", key.match_kind)),
-            sql!(clause("ON DELETE ", key.on_delete), clause("ON UPDATE ", key.on_update))
+            sql!(
+                clause("ON DELETE ", key.on_delete),
+                around("(", &key.set_on_delete, ")"),
+                clause("ON UPDATE ", key.on_update)
+            )
         ),
         ConstrType::Exclusion(Exclusion { method, elements, include, predicate }) => sql!(
             sql!("EXCLUDE", clause("USING ", method), enclosed(elements.iter().map(|(key, op)| sql!(key, "WITH", op)))),
@@ -361,6 +390,7 @@ text!(ColumnChange, |it| match it {
         separated(options.iter().map(|option| sql!("SET", option)), " ")
     ),
     ColumnChange::DropIdentity { if_exists } => sql!("DROP IDENTITY", optional(*if_exists)),
+    ColumnChange::DropExpression { if_exists } => sql!("DROP EXPRESSION", optional(*if_exists)),
     ColumnChange::Storage => sql!("SET STORAGE plain"),
 });
 

@@ -41,6 +41,19 @@ impl Printer<'_> {
             {
                 Text::value(format!("EXTRACT({unit} FROM {})", self.whole(time)))
             }
+            ("is_json", [value, kind, unique])
+                if let (Some(Constant::Text(kind)), Some(Constant::Bool(is_unique))) =
+                    (kind.as_constant(), unique.as_constant())
+                    && let Some(at) = ["value", "object", "array", "scalar"].iter().position(|own| own == kind) =>
+            {
+                let (kind, keys) =
+                    (["", " OBJECT", " ARRAY", " SCALAR"][at], if *is_unique { " WITH UNIQUE KEYS" } else { "" });
+                Text::value(format!("({} IS JSON{kind}{keys})", self.whole(value)))
+            }
+            ("json_object_without_nulls", args) if !call.variadic && args.len() % 2 == 0 => {
+                let pairs = args.chunks(2).map(|pair| format!("{} : {}", self.whole(&pair[0]), self.whole(&pair[1])));
+                Text::value(format!("JSON_OBJECT({} ABSENT ON NULL)", pairs.collect::<Vec<_>>().join(", ")))
+            }
             ("range_of", [args @ .., Expr { ty, .. }]) => {
                 let name = self.ty(ty);
                 Text::value(format!("{name}({})", self.list(args)))

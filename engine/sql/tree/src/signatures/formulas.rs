@@ -1,4 +1,5 @@
 //! The functions behind PostgreSQL's operators and aggregates, such as `int4pl`. Only users' aggregates and operators can name them.
+//! A signature can have one as its implementation.
 
 use super::{casts, table};
 use std::collections::BTreeMap;

@@ -51,7 +51,9 @@ pub use resolve::{
     resolve_user_operator,
 };
 pub use routine::{Function, Overload, Routine, RoutineForm, instantiate};
-pub use table::{all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking, yields_name};
+pub use table::{
+    all, functions, is_administrative, is_of_extension, lock_wait_of, row_locking, unyielding_functions, yields_name,
+};
 
 use pattern::Pattern;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

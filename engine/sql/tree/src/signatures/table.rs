@@ -9,7 +9,9 @@ use std::sync::LazyLock;
 type Index = HashMap<&'static str, Vec<Signature>>;
 
 const EXTENSION_FILE: &str = include_str!("data/extensions.txt");
-const CONTRIB_FILE: &str = include_str!("data/contrib.txt");
+/// Databases may have had their own functions in the place of these. They come last in the table.
+const YIELDING_FILES: [&str; 3] =
+    [include_str!("data/contrib.txt"), include_str!("data/text_search.txt"), include_str!("data/postgres18.txt")];
 const ADMIN_FILE: &str = include_str!("data/admin.txt");
 
 pub(super) const FILES: &[&str] = &[
@@ -33,7 +35,9 @@ pub(super) const FILES: &[&str] = &[
     include_str!("data/catalog.txt"),
     EXTENSION_FILE,
     include_str!("data/types.txt"),
-    CONTRIB_FILE,
+    YIELDING_FILES[0],
+    YIELDING_FILES[1],
+    YIELDING_FILES[2],
 ];
 
 /// The word before the name. A scalar function has none.
@@ -59,10 +63,16 @@ pub fn is_of_extension(name: &str) -> bool {
     EXTENSIONS.contains_key(name)
 }
 
-/// Whether all functions of this name belong to `point` or to a [`types::Extension`]. Databases may have had their own before.
+/// The signatures of a function without those that are called only if no routine of a user fits.
+pub fn unyielding_functions(name: &str) -> &'static [Signature] {
+    static YIELDING: LazyLock<Index> = LazyLock::new(|| index(lines(&YIELDING_FILES)));
+    let all = functions(name);
+    &all[..all.len() - YIELDING.get(name).map_or(0, Vec::len).min(all.len())]
+}
+
+/// Whether there are functions of this name, and all give way to those of users.
 pub fn yields_name(name: &str) -> bool {
-    static CONTRIB: LazyLock<Index> = LazyLock::new(|| index(lines(&[CONTRIB_FILE])));
-    CONTRIB.get(name).is_some_and(|own| own.len() == functions(name).len())
+    !functions(name).is_empty() && unyielding_functions(name).is_empty()
 }
 
 /// The function by which a plan locks a row, given its address and whether the lock is shared. It returns whether the row is to

@@ -6,6 +6,7 @@
 pub mod access;
 pub mod edit;
 pub mod jsonb;
+pub mod path;
 mod simple;
 pub mod value;
 

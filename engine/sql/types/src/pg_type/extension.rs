@@ -13,11 +13,13 @@ pub enum Extension {
     Cube,
     EarthDistance,
     Trigrams,
+    Unaccent,
 }
 
 impl Extension {
     /// Each comes after the one that it requires.
-    pub const ALL: [Extension; 4] = [Extension::Citext, Extension::Cube, Extension::EarthDistance, Extension::Trigrams];
+    pub const ALL: [Extension; 5] =
+        [Extension::Citext, Extension::Cube, Extension::EarthDistance, Extension::Trigrams, Extension::Unaccent];
 
     pub fn named(name: &str) -> Option<Extension> {
         Extension::ALL.into_iter().find(|own| own.name() == name)
@@ -29,6 +31,7 @@ impl Extension {
             Extension::Cube => "cube",
             Extension::EarthDistance => "earthdistance",
             Extension::Trigrams => "pg_trgm",
+            Extension::Unaccent => "unaccent",
         }
     }
 
@@ -54,7 +57,8 @@ impl PgType {
 
     /// Whether a user's type of the same name comes first. Databases may have had such a type before this one was built in.
     pub fn yields_name(&self) -> bool {
-        self.extension().is_some() || *self.innermost().0 == PgType::Point
+        use PgType::{JsonPath, Point, TsQuery, TsVector};
+        self.extension().is_some() || matches!(self.innermost().0, Point | TsVector | TsQuery | JsonPath)
     }
 
     /// For a type whose equal values have different texts: the function that gives them one text. Unique keys, hash slices and

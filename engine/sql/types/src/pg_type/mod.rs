@@ -13,15 +13,18 @@ mod limits;
 mod properties;
 mod range_type;
 mod spelling;
+mod stored;
 mod user_type;
 
 pub mod bits;
 pub mod cube;
+mod json_path;
 pub mod lsn;
 mod macaddr;
 pub mod money;
 pub mod network;
 pub mod point;
+pub mod text_search;
 pub mod tid;
 pub mod time_with_zone;
 mod uuid;
@@ -39,6 +42,7 @@ use serde::{Deserialize, Serialize};
 
 /// Variants are stored, so a new one goes last.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum PgType {
     Bool,
     Int2,
@@ -114,6 +118,11 @@ pub enum PgType {
     Earth,
     /// A composite type, or the row type of a table. Unlike a `Composite`, it has a name and is held as text.
     Row(Box<UserType>),
+    TsVector,
+    TsQuery,
+    /// Unlike the other object identifier types, it is held as its name.
+    Regconfig,
+    JsonPath,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -208,6 +217,9 @@ builtin_types! {
     Void => facts("void", 2278, 0, 4, Pseudo),
     Uuid => facts("uuid", 2950, 2951, 16, User).bloom_filtered().stored_as(&uuid::TEXT),
     Lsn => facts("pg_lsn", 3220, 3221, 8, User).stored_as(&lsn::TEXT),
+    TsVector => facts("tsvector", 3614, 3643, -1, User).stored_as(&text_search::VECTOR),
+    TsQuery => facts("tsquery", 3615, 3645, -1, User).stored_as(&text_search::QUERY),
+    Regconfig => facts("regconfig", 3734, 3735, 4, Number).stored_as(&text_search::CONFIGURATION),
     Jsonb => facts("jsonb", 3802, 3807, -1, User),
     Range(RangeType::Int4) => facts("int4range", 3904, 3905, -1, Range),
     Range(RangeType::Numeric) => facts("numrange", 3906, 3907, -1, Range),
@@ -215,6 +227,7 @@ builtin_types! {
     Range(RangeType::Timestamptz) => facts("tstzrange", 3910, 3911, -1, Range),
     Range(RangeType::Date) => facts("daterange", 3912, 3913, -1, Range),
     Range(RangeType::Int8) => facts("int8range", 3926, 3927, -1, Range),
+    JsonPath => facts("jsonpath", 4072, 4073, -1, User).stored_as(&json_path::TEXT),
     Regnamespace => facts("regnamespace", 4089, 4090, 4, Number),
     Regrole => facts("regrole", 4096, 4097, 4, Number),
     Multirange(RangeType::Int4) => facts("int4multirange", 4451, 6150, -1, Range),

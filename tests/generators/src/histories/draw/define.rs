@@ -178,9 +178,11 @@ impl Draw<'_> {
                     _ if ty.is("range") => constraint(format!("EXCLUDE USING gist ({key} WITH &&) {rows}{timing}")),
                     _ if !timing.is_empty() => constraint(format!("EXCLUDE ({key} WITH =) {rows}{timing}")),
                     1 => index("UNIQUE ", format!("({key}, upper(tag)) {rows}")),
+                    _ if self.shape.percent(40) => index("UNIQUE ", format!("({key}, tag) NULLS NOT DISTINCT {rows}")),
                     _ => index("UNIQUE ", format!("({key}) {rows}")),
                 }
             }
+            (3, _) if self.shape.percent(20) => index("", "USING gin (to_tsvector('simple', tag))".to_owned()),
             (3, _) if self.shape.percent(40) => index("", "USING gin (tag gin_trgm_ops)".to_owned()),
             (3, key) => index("", format!("({})", key.map_or("id", |at| &table.columns[at].name))),
             (4..7, _) if on != "t0" && !table.has(Feature::ForeignKey) => {

@@ -162,3 +162,17 @@ FROM timescaledb_information.jobs j
                 ('policy_movechunk_to_s3', 'add_tiering_policy', 'move_after')) AS policies (policy, adder, age)
             WHERE policy = proc_name AND spans ? age) END) AS first (addition)
 WHERE job_id >= 1000 ORDER BY job_id;
+
+-- step: jobs of pg_cron, pg_cron
+-- A command can delete, so its job is paused.
+SELECT format('job %s of pg_cron', jobid), NULL, ARRAY[
+    format('SET LOCAL cron.timezone = %L', coalesce(current_setting('cron.timezone', true), 'UTC')),
+    format(CASE WHEN active THEN 'SELECT seriatim.pause_job(%s::integer, ''an import'')' ELSE 'SELECT %s' END,
+        format('cron.schedule_in_database(%L::text, %L::text, %L::text, pg_catalog.current_database()::text, %L::text, false)',
+            coalesce(jobname::text, 'job ' || jobid), schedule, command, username))],
+    CASE WHEN database <> current_database() THEN 'it runs in another database' END
+FROM cron.job ORDER BY jobid;
+
+-- step: hidden jobs of pg_cron
+SELECT 'the jobs of pg_cron', NULL, '{}'::text[], 'only a superuser sees them all'
+FROM pg_extension WHERE extname = 'pg_cron' AND NOT current_setting('is_superuser')::bool;

@@ -78,7 +78,7 @@ SELECT 'sequence ' || c.name AS name, c.name AS relation, s.* FROM pg_sequence s
 -- catalog: pg_constraint, early
 -- ignored: connamespace conrelid contypid conindid confrelid conislocal coninhcount connoinherit conkey confkey conpfeqop conppeqop conffeqop
 -- ignored: confdelsetcols conexclop conbin convalidated confupdtype confdeltype confmatchtype
--- implied: conenforced=t conperiod=f
+-- implied: conenforced=t conenforced=NULL conperiod=f conperiod=NULL
 SELECT pg_catalog.format('constraint %I of %s', conname, coalesce(c.name, pg_catalog.format_type(contypid, NULL))) AS name, c.name AS relation, k.*,
     CASE WHEN contype IN ('p', 'u', 'f') THEN pg_catalog.substring(pg_catalog.pg_get_constraintdef(k.oid), '\([^)]*\)') END AS columns,
     CASE contype WHEN 'f' THEN confrelid::regclass::text END AS refers_to,
@@ -115,7 +115,7 @@ SELECT pg_catalog.format('cast from %s to %s', pg_catalog.format_type(castsource
 WHERE oid >= 16384 AND oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_cast'::regclass AND deptype IN ('e', 'i'));
 
 -- catalog: pg_trigger
--- ignored: tgrelid tgfoid tgattr tgargs tgqual
+-- ignored: tgrelid tgfoid tgattr tgargs tgqual tgconstraint
 SELECT pg_catalog.format('trigger %I of %s', tgname, c.name) AS name, c.name AS relation, t.*, tgfoid::regproc::text AS calls
 FROM pg_trigger t JOIN relations c ON c.oid = tgrelid WHERE NOT tgisinternal AND tgfoid::regproc::text !~ '^_timescaledb_';
 
@@ -127,7 +127,7 @@ FROM pg_policy p JOIN relations c ON c.oid = polrelid, pg_catalog.unnest(polrole
 
 -- catalog: pg_publication
 -- ignored: pubowner
--- implied: pubgencols=n
+-- implied: pubgencols=n pubgencols=NULL
 SELECT pg_catalog.format('publication %I', pubname) AS name, p.* FROM pg_publication p;
 
 -- catalog: privileges, rights

@@ -26,7 +26,8 @@ const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET Interva
 const FACTS: &str = "SELECT pg_catalog.current_database()::text, pg_catalog.current_setting('server_version'), \
     (SELECT extversion FROM pg_extension WHERE extname = 'timescaledb'), pg_catalog.has_table_privilege('pg_authid', 'SELECT'), \
     (SELECT pg_catalog.concat_ws(', ', 'public', pg_catalog.string_agg(extnamespace::regnamespace::text, ', ')) \
-        FROM pg_extension WHERE extname LIKE 'timescaledb%'), session_user::text";
+        FROM pg_extension WHERE extname LIKE 'timescaledb%'), session_user::text, \
+    EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') AND pg_catalog.current_setting('is_superuser')::bool";
 
 /// They may lie in any schema.
 const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
@@ -40,6 +41,8 @@ pub struct SourceDatabase {
     pub name: String,
     pub version: String,
     pub has_timescaledb: bool,
+    /// It has `pg_cron`, and the role sees all its jobs.
+    pub shows_cron_jobs: bool,
     objects: String,
     printing_path: String,
     target_database: String,
@@ -97,6 +100,7 @@ impl SourceDatabase {
                 timescaledb.map(|v| format!(", TimescaleDB {v}")).unwrap_or_default()
             ),
             has_timescaledb: timescaledb.is_some(),
+            shows_cron_jobs: facts.get(6),
             objects,
             printing_path: facts.get(4),
             target_database: target_database.to_owned(),

@@ -1,7 +1,8 @@
 //! The source's definitions as statements. The source writes them itself, by the queries in the files beside this one.
 //!
 //! A query follows a line `-- step: NAME[, FLAG]…`. Each of its rows is a [`Step`]: what, relation, statements, obstacle, and perhaps
-//! columns called `needs`, `actor` and `revision`. The flags are those of a step, and `timescaledb`, which a plain PostgreSQL skips.
+//! columns called `needs`, `actor` and `revision`. The flags are those of a step, and `timescaledb` and `pg_cron`, which a source
+//! without that extension skips.
 
 use super::source::SourceDatabase;
 use anyhow::Context;
@@ -74,7 +75,9 @@ pub async fn read(source: &SourceDatabase, file: &str) -> anyhow::Result<Vec<Ste
     let sequences = if file.contains("{sequences}") { sequences(source).await? } else { String::new() };
     for (head, query) in file.split("-- step: ").skip(1).filter_map(|part| part.split_once('\n')) {
         let words = head.split(", ").collect::<Vec<_>>();
-        if words.contains(&"timescaledb") && !source.has_timescaledb {
+        if (words.contains(&"timescaledb") && !source.has_timescaledb)
+            || (words.contains(&"pg_cron") && !source.shows_cron_jobs)
+        {
             continue;
         }
         let typed = format!(

@@ -48,7 +48,9 @@ SELECT format('table %s', c.name), c.name, ARRAY[format('CREATE TABLE %s (%s)', 
     (SELECT string_agg(format('%I %s%s%s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
         (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l WHERE l.oid = nullif(attcollation, t.typcollation)),
         CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid)) END,
-        CASE WHEN attnotnull THEN ' NOT NULL' END), ', ' ORDER BY attnum)
+        CASE WHEN attnotnull THEN concat((SELECT format(' CONSTRAINT %I', conname) FROM pg_constraint
+            WHERE conrelid = attrelid AND contype = 'n' AND conkey = ARRAY[attnum] AND conname <> format('%s_%s_not_null', c.relname, attname)),
+            ' NOT NULL') END), ', ' ORDER BY attnum)
      FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
      WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped))), format('REVOKE ALL ON TABLE %s FROM ', c.name)],
     CASE WHEN relkind = 'f' THEN 'it is a foreign table' END

@@ -23,6 +23,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("pubname", Value::text(&own.name)),
             ("pubowner", Value::Int(role_oid(catalog, &own.owner))),
             ("puballtables", Value::Bool(own.all_tables)),
+            ("pubgencols", Value::text("n")),
             ("pubviaroot", Value::Bool(own.via_root)),
         ]);
         for (name, action) in PublishedAction::ALL {

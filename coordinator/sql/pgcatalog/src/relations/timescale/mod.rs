@@ -50,6 +50,8 @@ pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
         ("seriatim_information", "transactions") => transactions,
         ("seriatim_information", "tiered_files") => tiers::files,
         ("seriatim_information", "tiered_columns") => tiers::columns,
+        ("seriatim_information", "cron_job") => super::cron::jobs,
+        ("seriatim_information", "cron_job_run_details") => super::cron::runs,
         ("timescaledb_osm", "tiered_chunks") => tiers::tiered_chunks,
         ("timescaledb_osm", "chunks_queued_for_tiering") => tiers::queued_chunks,
         ("timescaledb_osm", "tiered_hypertables") => tiers::hypertables,

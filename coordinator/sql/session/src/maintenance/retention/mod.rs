@@ -223,6 +223,7 @@ impl Session {
             self.txn.handle().lock().await.note_archived(ids.iter().copied());
         }
         for chunk in catalog.chunks(table).only(ids) {
+            self.txn.catalog().await.check_chunks_droppable(table)?;
             self.txn.change(CatalogChange::DropChunk { table, chunk: chunk.id }).await?;
         }
         for mut partials in changed {

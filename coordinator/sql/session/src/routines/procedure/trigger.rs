@@ -199,7 +199,7 @@ fn special_variables(
 ) -> Vec<(&'static str, PgType, ScalarValue)> {
     let texts = [
         ("tg_name", &*trigger.name),
-        ("tg_when", if trigger.after { "AFTER" } else { "BEFORE" }),
+        ("tg_when", trigger.timing()),
         ("tg_level", if trigger.each_statement { "STATEMENT" } else { "ROW" }),
         ("tg_op", command),
         ("tg_table_name", &table.name),

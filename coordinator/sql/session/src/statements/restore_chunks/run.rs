@@ -156,7 +156,7 @@ impl Run {
             }
         }
         let jobs = catalog.jobs_with(Tag::Database(&table.database));
-        let calls = jobs.filter(|job| job.scheduled && matches!(job.action, Action::Call(_)));
+        let calls = jobs.filter(|job| job.scheduled && matches!(job.action, Action::Call(_) | Action::Cron(_)));
         let ids = calls.map(|job| job.id.to_string()).collect::<Vec<_>>().join(", ");
         if !ids.is_empty() {
             notes.push(format!("user-defined jobs keep running ({ids}); pause any that would delete these rows again"));

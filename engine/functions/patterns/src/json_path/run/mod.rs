@@ -3,11 +3,12 @@
 
 mod predicates;
 
-use super::parse::{Accessor, Arithmetic, Method, Node, Path};
+use super::Path;
 use proto::budget::{Charge, PATTERNS};
 use proto::{Error, SqlState};
 use std::rc::Rc;
 use types::JsonValue;
+use types::json_path::{Accessor, Arithmetic, Method, Node};
 use types::numeric::Numeric;
 
 /// Values that a path may find, with those it finds on its way.
@@ -56,7 +57,7 @@ impl<'a> Run<'a> {
     /// What the path finds; on an error `out` has what came before it.
     pub fn find(&mut self, out: &mut Vec<JsonValue>) -> Outcome<()> {
         let (path, root) = (self.path, self.root);
-        self.values(&path.root, Scope { current: root, last: None, skips_misfits: !path.is_strict }, out)
+        self.values(&path.tree.root, Scope { current: root, last: None, skips_misfits: !path.tree.is_strict }, out)
     }
 
     fn take(&mut self, value: JsonValue, out: &mut Vec<JsonValue>) -> Outcome<()> {
@@ -117,7 +118,7 @@ impl<'a> Run<'a> {
     fn unwrapped(&mut self, node: &Node, scope: Scope<'_>) -> Outcome<Vec<JsonValue>> {
         let mut values = Vec::new();
         self.values(node, scope, &mut values)?;
-        if self.path.is_strict || !values.iter().any(|value| matches!(value, JsonValue::Array(_))) {
+        if self.path.tree.is_strict || !values.iter().any(|value| matches!(value, JsonValue::Array(_))) {
             return Ok(values);
         }
         // A path can find one long array many times.
@@ -169,7 +170,7 @@ impl<'a> Run<'a> {
         out: &mut Vec<JsonValue>,
     ) -> Outcome<()> {
         let Some((accessor, rest)) = accessors.split_first() else { return self.take(value.clone(), out) };
-        let is_lax = !self.path.is_strict;
+        let is_lax = !self.path.tree.is_strict;
         let takes_apart = match accessor {
             Accessor::Member(_) | Accessor::AllMembers | Accessor::Filter(_) => true,
             Accessor::Method(method) => !matches!(method, Method::Type | Method::Size),
@@ -242,7 +243,7 @@ impl<'a> Run<'a> {
     ) -> Outcome<()> {
         let elements = match value {
             JsonValue::Array(elements) => elements.clone(),
-            other if !self.path.is_strict => [other.clone()].into(),
+            other if !self.path.tree.is_strict => [other.clone()].into(),
             _ if scope.skips_misfits => return Ok(()),
             _ => {
                 return soft(
@@ -324,7 +325,7 @@ impl<'a> Run<'a> {
             Method::Size => {
                 let size = match value {
                     JsonValue::Array(elements) => elements.len(),
-                    _ if !self.path.is_strict => 1,
+                    _ if !self.path.tree.is_strict => 1,
                     _ if scope.skips_misfits => return Ok(Vec::new()),
                     _ => {
                         return soft(

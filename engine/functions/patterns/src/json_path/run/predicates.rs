@@ -1,10 +1,10 @@
 //! The predicates of a path, which are true, false or unknown.
 
 use super::{Outcome, Run, Scope, Stop};
-use crate::json_path::parse::{Comparison, Node, Predicate};
 use crate::regexp::Steps;
 use proto::Result;
 use types::JsonValue;
+use types::json_path::{Comparison, Node, Predicate};
 
 impl Run<'_> {
     /// `None` is unknown.
@@ -30,7 +30,7 @@ impl Run<'_> {
                 let mut found = Vec::new();
                 match self.values(node, scope, &mut found) {
                     Ok(()) => Some(!found.is_empty()),
-                    Err(Stop::Soft(_)) if !self.path.is_strict && !found.is_empty() => Some(true),
+                    Err(Stop::Soft(_)) if !self.path.tree.is_strict && !found.is_empty() => Some(true),
                     Err(Stop::Soft(_)) => None,
                     Err(hard) => return Err(hard),
                 }
@@ -52,8 +52,10 @@ impl Run<'_> {
                     Ok(prefixes.iter().map(starts).collect())
                 })?
             }
-            Predicate::Like(left, regex) => self.any(left, scope, |value| match value {
-                JsonValue::Text(text) => Ok(vec![Some(regex.is_match(text, &mut Steps::new(text.len()))?)]),
+            Predicate::Like(left, pattern) => self.any(left, scope, |value| match value {
+                JsonValue::Text(text) => {
+                    Ok(vec![Some(self.path.regexes[pattern.number].is_match(text, &mut Steps::new(text.len()))?)])
+                }
                 _ => Ok(vec![None]),
             })?,
         })
@@ -80,9 +82,9 @@ impl Run<'_> {
         for value in &values {
             for truth in holds(value).map_err(Stop::Hard)? {
                 match truth {
-                    None if self.path.is_strict => return Ok(None),
+                    None if self.path.tree.is_strict => return Ok(None),
                     None => unknown = true,
-                    Some(true) if !self.path.is_strict => return Ok(Some(true)),
+                    Some(true) if !self.path.tree.is_strict => return Ok(Some(true)),
                     Some(truth) => found |= truth,
                 }
             }

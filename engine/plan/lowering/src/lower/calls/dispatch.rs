@@ -2,7 +2,7 @@
 //! apart from those of `array_calls`, `conditionals` and `timescale`.
 
 use super::registered::{called, registered, with_types};
-use super::{array_calls, conditionals, routines, timescale};
+use super::{array_calls, conditionals, postgres18, routines, timescale};
 use crate::lower::casts::cast::convert;
 use crate::lower::context::Context;
 use crate::lower::host;
@@ -19,6 +19,9 @@ use types::PgType;
 pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
     if let Some(target) = routines::target(call) {
         return host::value(target, args, ty);
+    }
+    if let Some(value) = postgres18::function(call, &args, context)? {
+        return Ok(value);
     }
     if let Some(value) = timescale::function(call, &args, ty, context)? {
         return Ok(value);

@@ -5,6 +5,7 @@ pub(super) mod array_calls;
 mod conditionals;
 pub(super) mod dispatch;
 pub(super) mod operators;
+mod postgres18;
 pub(super) mod ranges;
 pub(super) mod registered;
 pub(super) mod routines;

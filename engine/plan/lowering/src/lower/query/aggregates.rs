@@ -201,7 +201,7 @@ pub(super) fn result_of(ty: &PgType) -> Finish {
 }
 
 pub(super) fn null_treatment(call: &tree::Aggregate) -> Option<NullTreatment> {
-    call.ignore_nulls.then_some(NullTreatment::IgnoreNulls)
+    (call.ignore_nulls || call.function.name == "any_value").then_some(NullTreatment::IgnoreNulls)
 }
 
 pub(super) fn sort_key(key: &SortKey, context: &Context) -> Result<Sort> {

@@ -26,7 +26,8 @@ use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
 use proto::{
-    ColumnId, ColumnPredicate, JsonCondition, PredicateKind, Scalar, SeriesSelector, TextCondition, ValueTest,
+    ColumnId, ColumnPredicate, JsonCondition, LexemeCondition, PredicateKind, Scalar, SeriesSelector, TextCondition,
+    ValueTest,
 };
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
@@ -168,6 +169,7 @@ struct Condition {
     json: Option<JsonCondition>,
     substrings: Option<JsonSubstrings>,
     text: Option<TextCondition>,
+    lexemes: Option<LexemeCondition>,
     /// The matchers, if it applies a selector of PromQL.
     selector: Option<Arc<Compiled>>,
     /// The rest of the filter consists of bounds.
@@ -192,6 +194,7 @@ impl Condition {
             json: json(expr),
             substrings: JsonSubstrings::of(expr),
             text: super::text_conditions::of(expr),
+            lexemes: super::lexeme_conditions::of(expr),
             selector,
             pause_rows: AtomicUsize::new(0),
         };
@@ -256,6 +259,10 @@ impl ValueTest for Condition {
 
     fn text(&self) -> Option<&TextCondition> {
         self.text.as_ref()
+    }
+
+    fn lexemes(&self) -> Option<&LexemeCondition> {
+        self.lexemes.as_ref()
     }
 
     fn json(&self) -> Option<&JsonCondition> {

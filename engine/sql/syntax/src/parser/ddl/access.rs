@@ -25,6 +25,8 @@ impl Parser<'_> {
                 create.member_of.extend(self.list(Self::ident)?);
             } else if self.eat_any(&["ROLE", "USER"]) {
                 create.members.extend(self.list(Self::ident)?);
+            } else if self.skip_ignored("SYSID") {
+                self.signed_number()?;
             } else if self.eat("ADMIN") {
                 create.admins.extend(self.list(Self::ident)?);
             } else if self.role_option(&mut create.options)? {
@@ -36,6 +38,7 @@ impl Parser<'_> {
     }
 
     pub(super) fn alter_role(&mut self) -> Result<DdlStmt> {
+        let is_all = self.sees("ALL");
         let (name, database) = (self.ident()?, self.after("IN DATABASE", Self::unqualified_name)?);
         if self.sees_any(&["SET", "RESET"]) {
             let mut change = self.set_or_reset()?;
@@ -52,7 +55,14 @@ impl Parser<'_> {
                     _ => {}
                 }
             }
-            return Ok(DdlStmt::AlterRoleSet { name, database, change });
+            return Ok(match database {
+                Some(name) if is_all => DdlStmt::AlterDatabaseSet { name, change },
+                None if is_all => {
+                    return Err(Error::unsupported("ALTER ROLE ALL without IN DATABASE")
+                        .hint("Use ALTER SYSTEM, which also applies to all roles and databases."));
+                }
+                database => DdlStmt::AlterRoleSet { name, database, change },
+            });
         }
         if self.sees("RENAME TO") {
             return Err(Error::unsupported("ALTER ROLE … RENAME")
@@ -104,6 +114,7 @@ impl Parser<'_> {
             grant: self.one_of([("ADD USER", true), ("DROP USER", false)])?,
             grantees: self.list(Self::role_spec)?,
             option: false,
+            inherit: None,
             granted_by: None,
             cascade: false,
         }))
@@ -120,9 +131,28 @@ impl Parser<'_> {
             Granted::Roles(privileges.into_iter().map(|role| role.name).collect())
         };
         let grantees = self.grantees(grant)?;
-        let option = revokes_option || (grant && self.eat_any(&["WITH GRANT OPTION", "WITH ADMIN OPTION"]));
+        let (mut option, mut inherit) = (revokes_option || (grant && self.eat("WITH GRANT OPTION")), None);
+        if grant && self.eat("WITH") {
+            self.list(|parser| {
+                match () {
+                    () if parser.eat("ADMIN") => option = parser.membership_option()?,
+                    () if !matches!(subject, Granted::Roles(_)) => return parser.stop(),
+                    () if parser.eat("INHERIT") => inherit = Some(parser.membership_option()?),
+                    () if parser.expect("SET", Self::membership_option)? => {}
+                    () => {
+                        return Err(Error::unsupported("GRANT with SET FALSE")
+                            .hint("Every member can use SET ROLE. Grant the privileges themselves."));
+                    }
+                }
+                Ok(())
+            })?;
+        }
         let granted_by = self.after("GRANTED BY", Self::role_spec)?;
-        Ok(GrantStmt { grant, subject, grantees, option, granted_by, cascade: self.cascade(), location })
+        Ok(GrantStmt { grant, subject, grantees, option, inherit, granted_by, cascade: self.cascade(), location })
+    }
+
+    fn membership_option(&mut self) -> Result<bool> {
+        self.one_of([("OPTION", true), ("TRUE", true), ("FALSE", false)])
     }
 
     fn privilege(&mut self) -> Result<AccessPriv> {

@@ -24,9 +24,8 @@ impl Parser<'_> {
         }
         self.skip_clauses(ignored::ON_CLUSTER)?;
         let commands = match kind {
-            ObjectType::Table => self.list(Self::table_command)?,
-            ObjectType::MaterializedView if self.sees_any(&["ADD", "RENAME"]) => self.list(Self::table_command)?,
-            ObjectType::MaterializedView if self.sees("SET (") => vec![self.table_command()?],
+            ObjectType::Table | ObjectType::MaterializedView => self.list(Self::table_command)?,
+            ObjectType::Index => return self.tune_index(name, if_exists),
             ObjectType::View if self.sees_any(&["SET (", "RESET (", "RENAME"]) => vec![self.table_command()?],
             _ => return self.stop(),
         };
@@ -126,6 +125,7 @@ impl Parser<'_> {
                 ColumnChange::AddIdentity { always: self.generated_when().ok(), options: self.identity_options()? }
             }
             () if self.eat("DROP IDENTITY") => ColumnChange::DropIdentity { if_exists: self.eat("IF EXISTS") },
+            () if self.eat("DROP EXPRESSION") => ColumnChange::DropExpression { if_exists: self.eat("IF EXISTS") },
             () if self.eat("SET STATISTICS") => self.integer::<i64>().map(|_| ColumnChange::Storage)?,
             () if self.eat_any(&["SET STORAGE", "SET COMPRESSION"]) => self.name().map(|_| ColumnChange::Storage)?,
             () if self.sees_at(1, "(") && self.eat_any(&["SET", "RESET"]) => {

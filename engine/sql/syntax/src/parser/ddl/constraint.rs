@@ -43,7 +43,7 @@ impl Parser<'_> {
         let key =
             |is_primary, nulls_distinct| ConstrType::Key { is_primary, columns: vec![column.clone()], nulls_distinct };
         Ok(Some(match () {
-            () if self.eat("NOT NULL") => ConstrType::NotNull,
+            () if self.eat("NOT NULL") => ConstrType::NotNull(column.clone()),
             () if self.eat("NULL") => ConstrType::Null,
             () if self.eat("DEFAULT") => ConstrType::Default(self.default_expr()?),
             () if self.eat("PRIMARY KEY") => key(true, true),
@@ -52,7 +52,9 @@ impl Parser<'_> {
             () if self.sees("REFERENCES") => self.references(vec![column.clone()])?,
             () if self.eat("GENERATED ALWAYS AS (") => {
                 let value = self.expr()?;
-                self.require(") STORED")?;
+                self.require(")")?;
+                // A virtual column is stored too.
+                self.eat_any(&["STORED", "VIRTUAL"]);
                 ConstrType::Generated(value)
             }
             () if self.peek_at(1).is_name() && self.eat("GENERATED") => {
@@ -68,13 +70,23 @@ impl Parser<'_> {
     }
 
     pub(super) fn sees_table_constraint(&self) -> bool {
-        self.sees_any(&["CONSTRAINT", "PRIMARY", "UNIQUE", "FOREIGN", "CHECK", "EXCLUDE USING", "EXCLUDE ("])
+        self.sees_any(&[
+            "CONSTRAINT",
+            "PRIMARY",
+            "UNIQUE",
+            "FOREIGN",
+            "CHECK",
+            "EXCLUDE USING",
+            "EXCLUDE (",
+            "NOT NULL",
+        ])
     }
 
     pub(super) fn table_constraint(&mut self) -> Result<Constraint> {
         let (location, name) = (self.location(), self.after("CONSTRAINT", Self::ident)?);
         let kind = match () {
             () if self.eat("CHECK") => ConstrType::Check(self.parenthesized(Self::expr)?),
+            () if self.eat("NOT NULL") => ConstrType::NotNull(self.ident()?),
             () if self.eat("PRIMARY KEY") => self.table_key(true)?,
             () if self.eat("UNIQUE") => self.table_key(false)?,
             () if self.eat("FOREIGN KEY") => {
@@ -145,13 +157,23 @@ impl Parser<'_> {
     fn references(&mut self, columns: Vec<Ident>) -> Result<ConstrType> {
         let (table, referred_columns) =
             (self.expect("REFERENCES", Self::object_name)?, self.enclosed_if_any(Self::ident)?);
-        let mut key =
-            ForeignKey { columns, table, referred_columns, match_kind: None, on_delete: None, on_update: None };
+        let mut key = ForeignKey {
+            columns,
+            table,
+            referred_columns,
+            match_kind: None,
+            on_delete: None,
+            set_on_delete: Vec::new(),
+            on_update: None,
+        };
         loop {
             if key.match_kind.is_none() && self.eat("MATCH") {
                 key.match_kind = Some(self.one_of(KeyMatch::PHRASES)?);
             } else if key.on_delete.is_none() && self.eat("ON DELETE") {
                 key.on_delete = Some(self.one_of(KeyAction::PHRASES)?);
+                if matches!(key.on_delete, Some(KeyAction::SetNull | KeyAction::SetDefault)) {
+                    key.set_on_delete = self.enclosed_if_any(Self::ident)?;
+                }
             } else if key.on_update.is_none() && self.eat("ON UPDATE") {
                 key.on_update = Some(self.one_of(KeyAction::PHRASES)?);
             } else {

@@ -9,6 +9,7 @@ mod derived;
 mod publication;
 mod routine;
 mod table;
+mod tuning;
 mod types;
 mod view;
 
@@ -21,7 +22,14 @@ use proto::{Error, Result};
 impl Parser<'_> {
     pub(super) fn ddl(&mut self) -> Result<DdlStmt> {
         match () {
+            () if let Some(tuning) = self.tuning()? => Ok(tuning),
             () if self.eat("CREATE") => self.create(),
+            () if self.eat("ALTER SYSTEM") => self.set_or_reset().map(DdlStmt::AlterSystem),
+            () if self.eat("ALTER TRIGGER") => Ok(DdlStmt::RenameTrigger {
+                old: self.ident()?,
+                table: self.expect("ON", Self::object_name)?,
+                new: self.expect("RENAME TO", Self::ident)?,
+            }),
             () if self.eat("ALTER DEFAULT PRIVILEGES") => self.default_privileges(),
             () if self.eat("ALTER") => self.alter(),
             () if self.eat("DROP OWNED BY") => {
@@ -65,11 +73,12 @@ impl Parser<'_> {
             () if self.eat("FUNCTION") => self.create_routine(or_replace, false),
             () if self.eat("PROCEDURE") => self.create_routine(or_replace, true),
             () if self.eat("AGGREGATE") => self.create_aggregate(or_replace),
-            () if self.eat("TRIGGER") => self.create_trigger(or_replace).map(DdlStmt::CreateTrig),
+            () if self.eat("TRIGGER") => self.create_trigger(or_replace, false).map(DdlStmt::CreateTrig),
             () if self.eat("SCHEMA") => self.create_schema(),
             () if self.eat("POLICY") => self.create_policy(),
             () if self.sees_any(&["TRUSTED", "PROCEDURAL", "LANGUAGE"]) => self.create_language(or_replace),
             () if or_replace => self.stop(),
+            () if self.eat("CONSTRAINT TRIGGER") => self.create_trigger(false, true).map(DdlStmt::CreateTrig),
             () if self.eat("INDEX") => self.create_index(false).map(DdlStmt::Index),
             () if self.eat("UNIQUE INDEX") => self.create_index(true).map(DdlStmt::Index),
             () if self.eat("SEQUENCE") => Ok(DdlStmt::CreateSeq {
@@ -106,24 +115,25 @@ impl Parser<'_> {
     }
 
     fn alter(&mut self) -> Result<DdlStmt> {
-        use ObjectType::{Cast, Column, Constraint, Extension, Tablespace, Trigger};
+        use ObjectType::{Cast, Column, Constraint, Tablespace, Trigger};
         if self.sees("GROUP") && self.peek_at(2).is_any(&["ADD", "DROP"]) {
             return self.expect("GROUP", Self::alter_group);
         }
         self.skip_ignored("ICEBERG");
-        let kind = match self.object_type(&[Cast, Column, Constraint, Extension, Tablespace, Trigger])? {
+        let kind = match self.object_type(&[Cast, Column, Constraint, Tablespace, Trigger])? {
             ObjectType::Role => return self.alter_role(),
             ObjectType::Policy => return self.alter_policy(),
             kind => kind,
         };
         let if_exists = !kind.is_routine()
-            && !matches!(kind, ObjectType::Database | ObjectType::Publication)
+            && !matches!(kind, ObjectType::Database | ObjectType::Extension | ObjectType::Publication)
             && self.eat("IF EXISTS");
         let only = kind == ObjectType::Table && self.eat("ONLY");
         let object = self.object(kind)?;
+        self.next += usize::from(kind == ObjectType::Table && !only && self.sees("*"));
         let may_change = match kind {
             // The other changes of a table may stand in a list of commands.
-            ObjectType::Table => self.sees("SET SCHEMA"),
+            ObjectType::Table | ObjectType::Extension => self.sees("SET SCHEMA"),
             ObjectType::Database => self.sees("OWNER"),
             ObjectType::Schema | ObjectType::Publication => !self.sees("SET"),
             ObjectType::Operator => !self.sees("RENAME"),
@@ -170,7 +180,10 @@ impl Parser<'_> {
             }
             _ => (self.list(|parser| parser.object(kind))?, None),
         };
-        let cascade = (kind != ObjectType::Role || is_user) && self.cascade();
+        let mut cascade = (kind != ObjectType::Role || is_user) && self.cascade();
+        if kind == ObjectType::Database {
+            cascade = self.eat_any(&["WITH ( FORCE )", "( FORCE )"]);
+        }
         if cascade && is_user {
             self.ignored("CASCADE");
         }
@@ -184,7 +197,7 @@ impl Parser<'_> {
     fn comment(&mut self) -> Result<CommentStmt> {
         let if_exists = self.eat("IF EXISTS");
         self.require("ON")?;
-        let kind = self.object_type(&[ObjectType::Policy, ObjectType::Tablespace])?;
+        let kind = self.object_type(&[ObjectType::Tablespace])?;
         let is_of_domain =
             kind == ObjectType::Constraint && self.sees_at(2, "DOMAIN") && !self.peek_at(3).is_any(&["IS", "."]);
         let (object, table) = match kind {
@@ -193,14 +206,17 @@ impl Parser<'_> {
                 let name = QualifiedName(table.0.split_off(table.0.len() - 1));
                 (ObjectWithArgs { name, args: None }, (!table.0.is_empty()).then_some(table))
             }
-            ObjectType::Trigger | ObjectType::Constraint => (
+            ObjectType::Trigger | ObjectType::Constraint | ObjectType::Policy => (
                 self.object(kind)?,
                 Some(self.expect(if is_of_domain { "ON DOMAIN" } else { "ON" }, Self::object_name)?),
             ),
             _ => (self.object(kind)?, None),
         };
-        let text = if self.eat("IS NULL") { None } else { Some(self.expect("IS", Self::text)?) };
-        Ok(CommentStmt { is_of_domain, kind, object, table, if_exists, text })
+        Ok(CommentStmt { is_of_domain, kind, object, table, if_exists, text: self.comment_text()? })
+    }
+
+    fn comment_text(&mut self) -> Result<Option<String>> {
+        if self.eat("IS NULL") { Ok(None) } else { self.expect("IS", Self::text).map(Some) }
     }
 
     fn security_label(&mut self) -> Result<DdlStmt> {

@@ -22,11 +22,8 @@ impl Parser<'_> {
                 set_once(&mut body, text, location)?;
             } else if self.eat("LANGUAGE") {
                 set_once(&mut language, self.ident()?, location)?;
-            } else if self.eat("RETURN") {
-                // A body is stored as its author wrote it.
-                let start = self.next;
-                self.expr()?;
-                if body.replace(format!("SELECT {}", self.text_since(start))).is_some() {
+            } else if let Some(text) = self.standard_body()? {
+                if body.replace(text).is_some() {
                     return Err(Error::new(SqlState::INVALID_FUNCTION_DEFINITION, "duplicate function body specified"));
                 }
                 implied_language = Some(Ident::new("sql"));
@@ -52,6 +49,30 @@ impl Parser<'_> {
             options,
         };
         Ok(DdlStmt::CreateFunction(create))
+    }
+
+    /// `RETURN …` or `BEGIN ATOMIC … END`, as the text of a body in quotes. Its statements stay as their author wrote them.
+    fn standard_body(&mut self) -> Result<Option<String>> {
+        if !self.eat("BEGIN ATOMIC") {
+            return self.after("RETURN", Self::returned);
+        }
+        let mut statements = Vec::new();
+        while !self.eat("END") {
+            let start = self.next;
+            if self.eat("RETURN") {
+                statements.push(self.returned()?);
+            } else if !self.sees(";") {
+                self.preparable()?;
+                statements.push(self.text_since(start).to_owned());
+            }
+            self.require(";")?;
+        }
+        Ok(Some(statements.join(";\n")))
+    }
+
+    fn returned(&mut self) -> Result<String> {
+        let start = self.next;
+        self.expr().map(|_| format!("SELECT {}", self.text_since(start)))
     }
 
     pub(super) fn alter_routine(&mut self, routine: ObjectWithArgs) -> Result<DdlStmt> {
@@ -107,7 +128,14 @@ impl Parser<'_> {
             () if self.eat_any(&["SECURITY", "EXTERNAL SECURITY"]) => {
                 SecurityDefiner(self.one_of([("DEFINER", true), ("INVOKER", false)])?)
             }
-            () if self.eat_any(&["PARALLEL SAFE", "PARALLEL RESTRICTED", "PARALLEL UNSAFE", "NOT LEAKPROOF"]) => {
+            () if self.eat_any(&[
+                "PARALLEL SAFE",
+                "PARALLEL RESTRICTED",
+                "PARALLEL UNSAFE",
+                "NOT LEAKPROOF",
+                "LEAKPROOF",
+            ]) =>
+            {
                 ForPlanner
             }
             () if self.eat_any(&["COST", "ROWS"]) => self.signed_number().map(|_| ForPlanner)?,
@@ -116,7 +144,7 @@ impl Parser<'_> {
         })
     }
 
-    pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<CreateTrigStmt> {
+    pub(super) fn create_trigger(&mut self, or_replace: bool, is_constraint: bool) -> Result<CreateTrigStmt> {
         let (name, timing) = (self.unqualified_name()?, self.one_of(TriggerActionTime::PHRASES)?);
         let mut events = vec![self.trigger_event()?];
         while self.eat("OR") {
@@ -127,7 +155,8 @@ impl Parser<'_> {
         if self.skip_ignored("FROM") {
             self.object_name()?;
         }
-        if self.constraint_attributes().may_be_deferred() {
+        let attributes = self.constraint_attributes();
+        if attributes.may_be_deferred() && !is_constraint {
             self.ignored("DEFERRABLE");
         }
         let (has_transitions, mut transitions) = (self.eat("REFERENCING"), Vec::new());
@@ -136,6 +165,9 @@ impl Parser<'_> {
             transitions.push((transition, self.unqualified_name()?));
         }
         let each_row = self.eat_any(&["FOR EACH", "FOR"]) && self.one_of([("ROW", true), ("STATEMENT", false)])?;
+        if is_constraint && (timing != TriggerActionTime::After || !each_row || has_transitions) {
+            return self.stop();
+        }
         let condition = self.after("WHEN", |parser| parser.parenthesized(Self::expr))?;
         if !self.eat("EXECUTE PROCEDURE") {
             self.require("EXECUTE FUNCTION")?;
@@ -150,6 +182,7 @@ impl Parser<'_> {
             table,
             transitions,
             each_row,
+            constraint: is_constraint.then_some(attributes),
             condition,
             function,
             arguments,

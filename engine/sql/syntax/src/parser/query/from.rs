@@ -1,8 +1,8 @@
 //! FROM: relations, functions, subqueries and their joins.
 
 use crate::ast::{
-    Alias, AliasColumn, Expr, ExprKind, FuncCall, JoinExpr, JoinQual, JoinType, Location, RangeFunction, RangeVar,
-    TableRef,
+    Alias, AliasColumn, Expr, ExprKind, FuncArg, FuncCall, Ident, JoinExpr, JoinQual, JoinType, Location,
+    QualifiedName, RangeFunction, RangeVar, TableRef,
 };
 use crate::parser::operand::VALUE_FUNCTIONS;
 use crate::parser::{Parser, former};
@@ -200,6 +200,9 @@ impl Parser<'_> {
         let may_be_bare = self.peek().is_any(VALUE_FUNCTIONS);
         let call = if let Some(ExprKind::FuncCall(call)) = self.keyword_call()? {
             *call
+        } else if self.sees("CAST (") {
+            let name = QualifiedName(vec![Ident::new("coalesce")]);
+            FuncCall::new(name, vec![FuncArg::positional(self.expr()?)])
         } else {
             let mut call = FuncCall::new(self.qualified_name()?, Vec::new());
             if !may_be_bare || self.sees("(") {

@@ -25,10 +25,10 @@ fn constant_row(lexer: &mut Lexer, width: usize) -> Option<Vec<Expr>> {
     while lexer.eat(if row.is_empty() { b'(' } else { b',' }) {
         let token = lexer.next()?;
         let constant = match token.kind {
-            Kind::Number => Const::Number(token.digits().to_owned()),
+            Kind::Number => Const::Number(token.digits()),
             Kind::String => Const::String(token.value().ok()?),
             _ if token.is("-") => {
-                Const::Number(["-", lexer.next().filter(|it| it.kind == Kind::Number)?.digits()].concat())
+                Const::Number(["-", &lexer.next().filter(|it| it.kind == Kind::Number)?.digits()].concat())
             }
             _ if token.is("NULL") => Const::Null,
             _ if token.is("TRUE") || token.is("FALSE") => Const::Boolean(token.is("TRUE")),

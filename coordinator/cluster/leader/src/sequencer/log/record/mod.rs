@@ -24,6 +24,8 @@ pub enum Record {
         cluster: ClusterId,
         #[serde(default)]
         version: u32,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        reports_new_versions: bool,
     },
     /// This member of the coordinators' group has this data directory, and may vote with no other.
     Member { member: u64, incarnation: u64 },
@@ -170,9 +172,9 @@ impl Machine {
                 Ok(Some(Arc::new(catalog)))
             }
             Record::Hinted { commit, .. } => self.catalog_with(commit),
-            Record::Found { version, .. } if self.catalog.cluster() == ClusterId::NONE => {
+            Record::Found { version, reports_new_versions, .. } if self.catalog.cluster() == ClusterId::NONE => {
                 let mut catalog = CatalogState::clone(&self.catalog);
-                catalog.raise_cluster_version(*version)?;
+                catalog.set_first_version(*version, *reports_new_versions)?;
                 Ok(Some(Arc::new(catalog)))
             }
             _ => Ok(None),

@@ -1,90 +1,17 @@
-//! The language of JSON paths: `strict $.readings[*] ? (@.value > $limit).time`.
+//! Reads a JSON path.
 
 use super::tokens::{Token, syntax, tokens};
-use crate::regexp::{Options, Regex};
-use proto::budget::{Charge, PATTERNS};
+use super::{Accessor, Arithmetic, Comparison, Method, Node, Path, Pattern, Predicate};
+use crate::JsonValue;
+use proto::budget::PATTERNS;
 use proto::{Error, Result, SqlState};
-use types::JsonValue;
 
 /// Parentheses, filters and operators within each other.
 const DEPTH_MAX: usize = 100;
+/// Operators in a row nest too, once they are a tree.
+const OPERATORS_MAX: usize = 1000;
 /// What the tokens and the tree take for each byte of the text.
 const NODE_BYTES: usize = 128;
-
-pub struct Path {
-    pub is_strict: bool,
-    pub root: Node,
-    _memory: Charge,
-}
-
-pub enum Node {
-    /// `$`.
-    Root,
-    /// `@`.
-    Current,
-    /// Of the array whose subscript it stands in.
-    Last,
-    Variable(String),
-    Constant(JsonValue),
-    /// What the first gives, then each accessor.
-    Chain(Box<Node>, Vec<Accessor>),
-    Arithmetic(Arithmetic, Box<Node>, Box<Node>),
-    /// Whether it is a minus.
-    Signed(bool, Box<Node>),
-    Predicate(Box<Predicate>),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Arithmetic {
-    Plus,
-    Minus,
-    Times,
-    DividedBy,
-    Modulo,
-}
-
-pub enum Accessor {
-    Member(String),
-    AllMembers,
-    AllElements,
-    Subscripts(Vec<(Node, Option<Node>)>),
-    /// `.**{first to last}`; `None` is as deep as there is something.
-    Descendants(Option<u32>, Option<u32>),
-    Filter(Predicate),
-    Method(Method),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Method {
-    Type,
-    Size,
-    Double,
-    Ceiling,
-    Floor,
-    Abs,
-    KeyValue,
-}
-
-pub enum Predicate {
-    Compare(Comparison, Node, Node),
-    And(Box<Predicate>, Box<Predicate>),
-    Or(Box<Predicate>, Box<Predicate>),
-    Not(Box<Predicate>),
-    IsUnknown(Box<Predicate>),
-    Exists(Node),
-    StartsWith(Node, Node),
-    Like(Node, Box<Regex>),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Comparison {
-    Equal,
-    NotEqual,
-    Less,
-    LessOrEqual,
-    Greater,
-    GreaterOrEqual,
-}
 
 struct Parser {
     tokens: Vec<Token>,
@@ -93,6 +20,7 @@ struct Parser {
     /// `@` has a meaning in filters, `last` in subscripts.
     in_filter: usize,
     in_subscript: usize,
+    patterns: Vec<Pattern>,
 }
 
 /// A value, or a predicate: `(a)` may become either.
@@ -111,13 +39,21 @@ impl Parsed {
 }
 
 /// # Errors
-/// 42601 for what is no path; of [`Charge::grow`].
+/// 42601 for what is no path; 53200 if it takes too much memory.
 pub fn parse(text: &str) -> Result<Path> {
     let memory = PATTERNS.charge(text.len() * NODE_BYTES)?;
-    let mut parser = Parser { tokens: tokens(text)?, next: 0, depth: 0, in_filter: 0, in_subscript: 0 };
+    let mut parser =
+        Parser { tokens: tokens(text)?, next: 0, depth: 0, in_filter: 0, in_subscript: 0, patterns: Vec::new() };
     if parser.tokens.is_empty() {
         let text = "invalid input syntax for type jsonpath: \"\"";
         return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, text));
+    }
+    let is_operator = |token: &&Token| matches!(token, Token::Sign("+" | "-" | "*" | "/" | "%" | "&&" | "||"));
+    if parser.tokens.iter().filter(is_operator).count() > OPERATORS_MAX {
+        return Err(Error::new(
+            SqlState::STATEMENT_TOO_COMPLEX,
+            format!("a jsonpath can have at most {OPERATORS_MAX} operators"),
+        ));
     }
     let is_strict = parser.word("strict");
     if !is_strict {
@@ -125,7 +61,7 @@ pub fn parse(text: &str) -> Result<Path> {
     }
     let root = parser.any()?.value();
     match parser.tokens.get(parser.next) {
-        None => Ok(Path { is_strict, root, _memory: memory }),
+        None => Ok(Path { is_strict, root, patterns: parser.patterns, _memory: memory }),
         Some(_) => Err(parser.unexpected()),
     }
 }
@@ -227,7 +163,7 @@ impl Parser {
             }
             Some(Token::Word(word)) if word.eq_ignore_ascii_case("like_regex") => {
                 self.next += 1;
-                return Ok(Parsed::Truth(Predicate::Like(left, Box::new(self.regex()?))));
+                return Ok(Parsed::Truth(Predicate::Like(left, self.pattern()?)));
             }
             _ => return Ok(Parsed::Value(left)),
         };
@@ -249,7 +185,7 @@ impl Parser {
         Ok(predicate)
     }
 
-    fn regex(&mut self) -> Result<Regex> {
+    fn pattern(&mut self) -> Result<Pattern> {
         let Some(Token::Text(pattern)) = self.peek().cloned() else { return Err(self.unexpected()) };
         self.next += 1;
         let mut flags = String::new();
@@ -258,7 +194,6 @@ impl Parser {
             self.next += 1;
             flags = given;
         }
-        // XQuery's: `.` takes newlines with `s` alone, `^` and `$` look for them with `m` alone.
         let has = |flag: char| flags.contains(flag);
         if let Some(unknown) = flags.chars().find(|flag| !"ismxq".contains(*flag)) {
             let text = "invalid input syntax for type jsonpath";
@@ -269,14 +204,10 @@ impl Parser {
             return Err(Error::unsupported("XQuery \"x\" flag (expanded regular expressions)")
                 .hint("Remove the blanks from the pattern, and leave the flag out."));
         }
-        let options = Options {
-            ignore_case: has('i'),
-            literal: has('q'),
-            newline_ends_sets: !has('s'),
-            newline_anchors: has('m'),
-            expanded: false,
-        };
-        Regex::new(&pattern, options)
+        let flags = "ismxq".chars().filter(|flag| has(*flag)).collect();
+        let pattern = Pattern { number: self.patterns.len(), text: pattern, flags };
+        self.patterns.push(pattern.clone());
+        Ok(pattern)
     }
 
     fn sum(&mut self) -> Result<Parsed> {

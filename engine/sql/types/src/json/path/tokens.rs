@@ -1,7 +1,7 @@
 //! The words, numbers, texts and signs of a JSON path.
 
+use crate::numeric::Numeric;
 use proto::{Error, Result, SqlState};
-use types::numeric::Numeric;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Token {

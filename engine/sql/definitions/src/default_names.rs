@@ -1,0 +1,50 @@
+//! The names that PostgreSQL gives to the parts of a table.
+
+use crate::table::{ColumnDef, TableDef};
+use std::collections::BTreeSet;
+
+const NAME_BYTES_MAX: usize = 63;
+
+/// `t_pkey`, `t_a_b_key`, `t_id_seq`, with a number behind where that is taken.
+pub fn free_name(table: &str, columns: &[String], label: &str, taken: impl Fn(&str) -> bool) -> String {
+    let middle = columns.join("_");
+    let numbers = std::iter::once(String::new()).chain((1..).map(|n: u32| n.to_string()));
+    let mut names = numbers.map(|number| shortened(table, &middle, &format!("{label}{number}")));
+    names.find(|name| !taken(name)).expect("numbers do not end")
+}
+
+/// Cuts the longer of both names until all of it fits, as PostgreSQL does.
+fn shortened(first: &str, second: &str, label: &str) -> String {
+    let (mut first, mut second) = (first.to_owned(), second.to_owned());
+    let glue = if second.is_empty() { 1 } else { 2 };
+    while first.len() + second.len() + label.len() + glue > NAME_BYTES_MAX {
+        let longer = if first.len() > second.len() { &mut first } else { &mut second };
+        longer.pop();
+    }
+    match second.is_empty() {
+        true => format!("{first}_{label}"),
+        false => format!("{first}_{second}_{label}"),
+    }
+}
+
+impl TableDef {
+    /// The position of each column that is `NOT NULL`, and the name of that constraint.
+    pub fn not_null_constraints(&self) -> Vec<(usize, String)> {
+        let mut taken = self.columns.iter().filter_map(|column| column.not_null_name.clone()).collect::<BTreeSet<_>>();
+        let named = self.columns.iter().enumerate().filter(|(_, column)| !column.nullable).map(|(at, column)| {
+            let name = column
+                .not_null_name
+                .clone()
+                .unwrap_or_else(|| self.free_not_null_name(column, |name| taken.contains(name)));
+            taken.insert(name.clone());
+            (at, name)
+        });
+        named.collect()
+    }
+
+    pub fn free_not_null_name(&self, column: &ColumnDef, is_taken: impl Fn(&str) -> bool) -> String {
+        free_name(&self.name, std::slice::from_ref(&column.name), "not_null", |name| {
+            is_taken(name) || self.constraint(name).is_some()
+        })
+    }
+}
