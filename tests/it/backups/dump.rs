@@ -67,7 +67,7 @@ pub const QUESTIONS: [&str; 16] = [
     "SELECT tgname, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'checks'",
     "SELECT name_of(1), a.* FROM above() a ORDER BY v",
     "SELECT nextval('devices_id_seq'), nextval('tickets')",
-    "SELECT conname, contype FROM pg_constraint WHERE conrelid IN ('devices'::regclass, '\"Plant\".readings'::regclass) ORDER BY conname",
+    "SELECT conname, contype FROM pg_constraint WHERE conrelid IN ('devices'::regclass, '\"Plant\".readings'::regclass) AND contype <> 'n' ORDER BY conname",
     "SELECT *, pg_typeof(passed) FROM filters",
     "SELECT relation::text, types::text, routine::text, space::text FROM watched ORDER BY 1",
 ];

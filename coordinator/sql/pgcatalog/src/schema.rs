@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn recorded_relations_have_their_columns_in_order() {
         let class = find(None, "pg_class").unwrap();
-        assert_eq!((class.oid, class.columns.len()), (1259, 33));
+        assert_eq!((class.oid, class.columns.len()), (1259, 34));
         assert_eq!(class.columns[1].name, "relname");
         let columns = find(Some("information_schema"), "columns").unwrap();
         assert_eq!(columns.columns.len(), 44);

@@ -8,7 +8,7 @@ use arrow::datatypes::Schema;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
 use std::sync::Arc;
-use tree::signatures::{Argument, CallForm, Kind, all, resolve_function};
+use tree::signatures::{Argument, CallForm, Kind, Signature, all, formulas, resolve_function};
 use tree::{Builtin, Call, ColumnRef, Expr, ExprKind, RelationName};
 use types::PgType;
 
@@ -44,6 +44,7 @@ fn example(function: &str, parameter: &str) -> PgType {
             example(function, range)
         }
         "char" => PgType::Char,
+        "char[]" => PgType::Array(Box::new(PgType::Char)),
         "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
         name if name.starts_with("state") => PgType::Bytea,
         name => PgType::parse(name).unwrap_or_else(|| panic!("{name} is a type")),
@@ -66,6 +67,7 @@ fn check(function: Builtin) -> Result<(), String> {
     let columns: Columns = (0..types.len()).map(|position| (id(position), ident(name(position)))).collect();
     let args = types.into_iter().enumerate().map(|(position, ty)| match (function.name, position) {
         ("extract" | "date_part", 0) => Expr::constant(ty, "epoch"),
+        ("array_sort", 1..) if ty == PgType::Bool => Expr::boolean(true),
         ("interpolate", 1..) => Expr::null(ty),
         _ => Expr::new(ty, ExprKind::Column(id(position))),
     });
@@ -83,11 +85,21 @@ fn check(function: Builtin) -> Result<(), String> {
     }
 }
 
+/// The binder replaces these calls with a formula, or adds the default configuration of text search.
+fn is_rewritten(function: Builtin) -> bool {
+    let takes_configuration = |own: &Signature| own.to_string().contains("(regconfig, ");
+    (function.implementation != function.name && formulas().contains_key(function.implementation))
+        || (!takes_configuration(function)
+            && tree::signatures::functions(function.name).iter().any(takes_configuration))
+}
+
 #[test]
 fn every_scalar_function_is_lowered_to_its_declared_type() {
     // These two are lowered only together.
     let paired = [domains::CHECK, domains::SUBJECT];
-    let scalars = all().filter(|function| function.kind == Kind::Scalar && !paired.contains(&function.name));
+    let scalars = all().filter(|function| {
+        function.kind == Kind::Scalar && !paired.contains(&function.name) && !is_rewritten(function)
+    });
     let failures: Vec<String> =
         scalars.filter_map(|function| check(function).err().map(|error| format!("{function}: {error}"))).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -42,7 +42,7 @@ pub fn tokens(text: &str) -> Result<Vec<Token>> {
         if is_number(rest) || (first == '.' && is_number(&rest[1..])) {
             let length = number_length(rest);
             if rest[length..].starts_with(is_name) {
-                let junk = &rest[..length + 1];
+                let junk = &rest[..rest.ceil_char_boundary(length + 1)];
                 return Err(Error::new(
                     SqlState::SYNTAX_ERROR,
                     format!("trailing junk after numeric literal at or near \"{junk}\" of jsonpath input"),
