@@ -8,7 +8,7 @@ use arrow::datatypes::Schema;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
 use std::sync::Arc;
-use tree::signatures::{Argument, CallForm, Kind, Signature, all, formulas, resolve_function};
+use tree::signatures::{Argument, CallForm, Kind, all, formulas, resolve_function};
 use tree::{Builtin, Call, ColumnRef, Expr, ExprKind, RelationName};
 use types::PgType;
 
@@ -87,10 +87,9 @@ fn check(function: Builtin) -> Result<(), String> {
 
 /// The binder replaces these calls with a formula, or adds the default configuration of text search.
 fn is_rewritten(function: Builtin) -> bool {
-    let takes_configuration = |own: &Signature| own.to_string().contains("(regconfig, ");
+    let takes_configuration = |own: Builtin| own.to_string().contains("(regconfig, ");
     (function.implementation != function.name && formulas().contains_key(function.implementation))
-        || (!takes_configuration(function)
-            && tree::signatures::functions(function.name).iter().any(takes_configuration))
+        || (!takes_configuration(function) && all().filter(|own| own.name == function.name).any(takes_configuration))
 }
 
 #[test]
@@ -98,7 +97,7 @@ fn every_scalar_function_is_lowered_to_its_declared_type() {
     // These two are lowered only together.
     let paired = [domains::CHECK, domains::SUBJECT];
     let scalars = all().filter(|function| {
-        function.kind == Kind::Scalar && !paired.contains(&function.name) && !is_rewritten(function)
+        function.kind == Kind::Scalar && !paired.contains(&function.name) && !is_rewritten(*function)
     });
     let failures: Vec<String> =
         scalars.filter_map(|function| check(function).err().map(|error| format!("{function}: {error}"))).collect();
