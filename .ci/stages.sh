@@ -1,15 +1,13 @@
-# Runs stages, counts their results and reports them, for `.ci/run` and `.ci/long`. Compiled dependencies stay outside the clone,
-# so that only the first run compiles them.
+# Runs stages, counts their results and reports them, for `.ci/run` and `.ci/long`.
 
-CARGO_TARGET_DIR="$(realpath -m "${CARGO_TARGET_DIR:-$HOME/.cache/seriatim-target}")"
-export CARGO_TARGET_DIR
+. .ci/tools.sh
 export CARGO_TERM_COLOR=never
 export RUST_TEST_THREADS="${RUST_TEST_THREADS:-4}"
 mkdir -p "$CARGO_TARGET_DIR"
 scratch="$(mktemp -d)"
 trap 'stop_postgres; rm -rf "$scratch"' EXIT
 touch "$scratch"/{stages,failures,skipped}
-. .ci/install.sh
+. .ci/postgres.sh
 
 # A test that `cargo test` ignores gives a reason, and the words before the reason's colon are its group. A group that is not
 # listed here would run nowhere, which fails both runs.
@@ -22,6 +20,22 @@ groups_by_hand=("by hand")
 finish() {
     [ "$4" -eq 0 ] || printf '== %s FAILED\n' "$1"
     printf '%s %s %s %s\n' "$3" "$4" "$((SECONDS - $2))" "$1" >>"$scratch/stages"
+}
+
+# fail NAME MESSAGE: counts a stage that could not run. The report repeats the message.
+fail() {
+    echo "$2" | tee -a "$scratch/failures"
+    finish "$1" "$SECONDS" 0 1
+}
+
+# need TOOL...: counts a failure unless all are there. Only CI installs them unasked.
+need() {
+    local absent
+    [ -z "${CI:-}" ] || timeout 30m .ci/install "$@" || true
+    absent="$(lacking "$@")"
+    [ -n "$absent" ] || return 0
+    fail "finding the tools" "Some checks cannot run, because tools are missing or out of date. To get them, run: .ci/install $absent"
+    return 1
 }
 
 # step NAME MINUTES COMMAND...: runs the command within a time limit; its exit code counts as one check.
