@@ -1,9 +1,11 @@
 #!/bin/sh
 # Usage: check.sh [FOLDER]
 #
-# Checks what build.sh has put into FOLDER: the checksums, and that all files have the same binary. It starts the image once, with no
-# network but its own loopback, and runs docs/start/tutorial.md in it. Needs root, podman and runc. A file that was left out is a failure.
+# Checks what build.sh has put into FOLDER: the checksums, that all files have the same binary, and that the wheel, the Debian package and
+# the image each run docs/start/tutorial.md outside the checkout. Containers have no network but their own loopback.
+# Needs root, podman, runc, ip, and python3 with venv. A file that was left out is a failure.
 set -eu
+umask 022
 
 # Enough for an unoptimized binary on a busy machine.
 start_seconds_max=120
@@ -13,7 +15,8 @@ container_seconds_max=600
 
 main() {
     cd "$(dirname "$0")/../../.."
-    out="${1:-${CARGO_TARGET_DIR:-target}/package}"
+    checkout="$PWD"
+    out="$(realpath -m "${1:-${CARGO_TARGET_DIR:-target}/package}")"
     check_checksums
     if [ "$(id -u)" -ne 0 ] || ! command -v podman >/dev/null || ! command -v runc >/dev/null; then
         fail "starting the image needs root, podman and runc"
@@ -24,10 +27,16 @@ main() {
     trap clean_up EXIT
     trap 'exit 1' HUP INT TERM
 
-    start_container
-    check_binaries
-    run_tutorial
-    stop_container
+    cd "$scratch"
+    split_tutorial
+    binary_checksum="$(tar -xOzf "$out/$name.tar.gz" "$name/usr/bin/seriatim" | sha256sum)"
+    private_podman load --quiet --input "$out/$name.image.tar"
+    check_wheel
+    check_debian_package
+    check_image
+    # shellcheck source=coordinator/cli/package/image/checks.sh
+    . "$checkout/coordinator/cli/package/image/checks.sh"
+    check_postgres_conventions
 }
 
 check_checksums() {
@@ -37,66 +46,102 @@ check_checksums() {
     for kind in tar.gz deb image.tar; do
         grep -qF "  $name.$kind" "$out/SHA256SUMS" || fail "build.sh has left out $name.$kind"
     done
+    wheel="$(grep -o '[^ ]*\.whl$' "$out/SHA256SUMS")" || fail "build.sh has left out the wheel"
     version="${name#seriatim-}"
     version="${version%-linux-*}"
 }
 
-# With the image's own user, volume and command, and the variables of docs/operate/containers.md.
-start_container() {
+check_wheel() {
+    python3 -m venv venv
+    venv/bin/pip install --quiet --no-index "$out/$wheel"
+    expect "the wheel's binary" "$binary_checksum" "$(sha256sum <venv/bin/seriatim)"
+    timeout "$container_seconds_max" venv/bin/python -I "$checkout/coordinator/cli/package/python/test_installed.py"
+    # The server lives as long as descriptor 3 is open.
+    mkfifo lifetime address
+    venv/bin/python -c 'import seriatim, sys; print(seriatim.TemporaryServer().url, flush=True); sys.stdin.read()' <lifetime >address &
+    exec 3>lifetime
+    read -r url <address
+    run_tutorial "the wheel" timeout "$command_seconds_max" venv/bin/seriatim sql -d "$url"
+    exec 3>&-
+    wait $!
+}
+
+# The image serves as a Debian system. The command is that of the systemd unit.
+check_debian_package() {
+    start_container --volume "$out/$name.deb:/seriatim.deb:ro" --env SERIATIM_SUPERUSER_PASSWORD=secret --env PGPASSWORD=secret \
+        "seriatim:$version" sh -ec 'rm /usr/local/bin/seriatim; dpkg --install /seriatim.deb
+            exec /usr/bin/seriatim embedded --config /etc/seriatim/embedded.toml'
+    wait_for pg_isready -p 5433
+    expect "the Debian package's binary" "$binary_checksum" "$(inside sh -c 'sha256sum </usr/bin/seriatim')"
+    run_tutorial "the Debian package" inside seriatim sql
+    stop_container
+}
+
+# With the image's own volume and command. Another service's POSTGRES_PASSWORD must change nothing.
+check_image() {
     for file in coordinator/cli/package/compose.yaml coordinator/cli/package/kubernetes.yaml docs/operate/containers.md; do
-        grep -qF "seriatim:$version" "$file" || fail "$file does not name the image seriatim:$version"
+        grep -qF "seriatim:$version" "$checkout/$file" || fail "$file does not name the image seriatim:$version"
     done
-    private_podman load --quiet --input "$out/$name.image.tar"
-    # Podman's default limits are higher than some machines allow, and the tutorial needs little.
-    # The relative parent keeps the container's control group with that of this script.
-    container="$(private_podman create --pull never --network none --cgroups no-conmon --cgroup-parent . --log-driver k8s-file \
-        --ulimit nofile=4096 --ulimit nproc=4096 \
-        --timeout "$container_seconds_max" --env SERIATIM_SUPERUSER_PASSWORD=secret --env SERIATIM_INSECURE=true "seriatim:$version")"
-    private_podman start "$container" >/dev/null
-    deadline=$(($(date +%s) + start_seconds_max))
-    until sql 'SELECT 1' >/dev/null 2>&1; do
-        [ "$(state Running)" = true ] || fail "the server has ended with code $(state ExitCode)"
-        [ "$(date +%s)" -lt "$deadline" ] || fail "the server has not answered within $start_seconds_max seconds"
-        sleep 1
-    done
-    [ "$(private_podman exec "$container" id -u)" = 10001 ] || fail "the image does not run as user 10001"
-    private_podman exec "$container" seriatim --version
+    start_container --env SERIATIM_SUPERUSER_PASSWORD=secret --env SERIATIM_INSECURE=true --env PGPASSWORD=secret \
+        --env POSTGRES_PASSWORD=other "seriatim:$version"
+    wait_for pg_isready -p 5433
+    expect "the server's user" 10001 "$(inside stat -c %u /proc/1)"
+    expect "the image's binary" "$binary_checksum" "$(inside sh -c 'sha256sum </usr/local/bin/seriatim')"
+    inside docker-entrypoint.sh --version
+    run_tutorial "the image" inside seriatim sql
+    stop_container
 }
 
-check_binaries() {
-    in_image="$(private_podman exec "$container" sh -c 'sha256sum </usr/local/bin/seriatim')"
-    in_tarball="$(tar -xOzf "$out/$name.tar.gz" "$name/usr/bin/seriatim" | sha256sum)"
-    in_package="$(dpkg-deb --fsys-tarfile "$out/$name.deb" | tar -xO ./usr/bin/seriatim | sha256sum)"
-    [ "$in_tarball" = "$in_image" ] || fail "the tarball and the image have different binaries"
-    [ "$in_package" = "$in_image" ] || fail "the Debian package and the image have different binaries"
-}
-
-run_tutorial() {
-    # Each block of SQL becomes a file named by its line, with the output that follows it in a second file.
+# Each block of SQL becomes a file named by its line, with the output that follows it in a second file.
+split_tutorial() {
     awk -v folder="$scratch" '
         /^```sql$/ { file = example = sprintf("%s/%04d.sql", folder, NR); next }
         /^```output$/ { file = example ".output"; next }
         /^```/ { file = "" }
-        file { print >file }' docs/start/tutorial.md
+        file { print >file }' "$checkout/docs/start/tutorial.md"
+}
+
+# Takes the name of the package, and then the command that starts its shell.
+run_tutorial() {
+    package="$1"
+    shift
     results_count=0
     for example in "$scratch"/*.sql; do
         place="docs/start/tutorial.md:$(basename "$example" .sql | sed 's/^0*//')"
-        sql "$(cat "$example")" >"$scratch/printed" || fail "the example at $place has failed"
+        "$@" --format table -c "$(cat "$example")" >"$scratch/printed" || fail "the example at $place has failed with $package"
         [ -f "$example.output" ] || continue
         without_padding "$example.output" >"$scratch/expected"
         # The page shows only the result of a block's last statement.
         without_padding "$scratch/printed" | tail -n "$(wc -l <"$scratch/expected")" | diff "$scratch/expected" - ||
-            fail "the example at $place has another result"
+            fail "the example at $place has another result with $package"
         results_count=$((results_count + 1))
     done
     [ "$results_count" -gt 0 ] || fail "the tutorial has no results to compare"
-    echo "The tutorial ran in the image, and its $results_count results match."
+    echo "The tutorial ran with $package, and its $results_count results match."
+}
+
+# Replaces the previous container. The arguments are those of `podman create`.
+start_container() {
+    [ -z "$container" ] || private_podman rm --volumes "$container" >/dev/null
+    # Podman's default limits are higher than some machines allow, and the tutorial needs little.
+    # The relative parent keeps the container's control group with that of this script.
+    container="$(private_podman create --pull never --network none --cgroups no-conmon --cgroup-parent . --log-driver k8s-file \
+        --ulimit nofile=4096 --ulimit nproc=4096 --timeout "$container_seconds_max" "$@")"
+    private_podman start "$container" >/dev/null
+}
+
+wait_for() {
+    deadline=$(($(date +%s) + start_seconds_max))
+    until inside "$@" >/dev/null 2>&1; do
+        [ "$(state Running)" = true ] || fail "the container has ended with code $(state ExitCode)"
+        [ "$(date +%s)" -lt "$deadline" ] || fail "$* has not succeeded within $start_seconds_max seconds"
+        sleep 1
+    done
 }
 
 stop_container() {
     private_podman stop --time 60 "$container" >/dev/null
-    [ "$(state ExitCode)" = 0 ] || fail "SIGTERM has ended the server with code $(state ExitCode)"
-    echo "The server stopped cleanly."
+    expect "the exit code after SIGTERM" 0 "$(state ExitCode)"
 }
 
 clean_up() {
@@ -114,8 +159,8 @@ private_podman() {
         --storage-driver vfs --runtime runc --cgroup-manager cgroupfs --events-backend none "$@"
 }
 
-sql() {
-    private_podman exec --env PGPASSWORD=secret "$container" seriatim sql --format table -c "$1"
+inside() {
+    private_podman exec "$container" "$@"
 }
 
 state() {
@@ -124,6 +169,10 @@ state() {
 
 without_padding() {
     sed -e '/^[-+ ]*$/d' -e 's/ *| */|/g' -e 's/^ *//' -e 's/ *$//' "$1"
+}
+
+expect() {
+    [ "$2" = "$3" ] || fail "$1 should be \"$2\", but is \"$3\""
 }
 
 fail() {

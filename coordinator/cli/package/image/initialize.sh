@@ -1,0 +1,165 @@
+#!/bin/bash
+# Usage: initialize.sh CONFIGURATION
+#
+# The first start in PGDATA: creates the superuser and the database, and runs the init scripts. CONFIGURATION is the text of the
+# server's postgresql.conf.
+#
+# The data lies in seriatim.new until all has succeeded. No client has been served from that folder, so the next attempt deletes it.
+set -euo pipefail
+
+scripts=/docker-entrypoint-initdb.d
+# Health checks and published ports do not reach this loopback address.
+private_host=127.0.0.2
+header="# Written by the first start of Seriatim's image."
+
+main() {
+    cd "$PGDATA"
+    exec {lock}<.
+    flock --nonblock "$lock" || fail "another container is initializing $PGDATA"
+    [ ! -e seriatim ] || return 0
+    export POSTGRES_USER="${POSTGRES_USER:-postgres}" POSTGRES_PASSWORD="${POSTGRES_PASSWORD:-}"
+    export POSTGRES_DB="${POSTGRES_DB:-$POSTGRES_USER}"
+    host_method="${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256}"
+    if [ "$host_method" = trust ]; then
+        say "with POSTGRES_HOST_AUTH_METHOD=trust, anybody who reaches the port can log in as a superuser"
+    elif [ -z "$POSTGRES_PASSWORD" ]; then
+        fail "the superuser needs a password; set POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE"
+    fi
+    if [ ! -r "$scripts" ] || [ ! -x "$scripts" ]; then fail "user $EUID cannot read $scripts"; fi
+    read_initdb_arguments "${POSTGRES_INITDB_ARGS:-}"
+    write_defaults
+
+    trap 'say "the first start has failed, and the next one will begin again with no data"' EXIT
+    start_server "$1"
+    unset PGHOSTADDR PGSERVICE PGSSLMODE
+    export PGHOST="$private_host"
+    create_superuser_and_database
+    for script in "$scripts"/*; do
+        if [ -e "$script" ] || [ -L "$script" ]; then (run_script "$script"); fi
+    done
+    kill "$server"
+    wait "$server"
+    rm seriatim.new/{postgresql,pg_hba}.conf
+    sync postgresql.conf pg_hba.conf
+    mv --no-target-directory seriatim.new seriatim
+    sync . ..
+    trap - EXIT
+    say "the first start is complete"
+}
+
+# An argument is accepted only if Seriatim does what it asks for, or if it changes neither answers nor logins.
+read_initdb_arguments() {
+    local words
+    loopback_method=trust
+    words="$(xargs getopt --name POSTGRES_INITDB_ARGS --options A:E:kNX: --longoptions auth:,auth-host:,auth-local:,encoding: \
+        --longoptions locale:,lc-collate:,lc-ctype:,lc-messages:,lc-monetary:,lc-numeric:,lc-time:,no-locale \
+        --longoptions data-checksums,no-data-checksums,no-sync,waldir:,wal-segsize: -- <<<"$1")" ||
+        fail "POSTGRES_INITDB_ARGS has an argument that Seriatim does not support"
+    # getopt has quoted each word.
+    eval "set -- $words"
+    while [ "$1" != -- ]; do
+        case "$1" in
+        -k | -N | --data-checksums | --no-*) shift && continue ;;
+        # Loopback takes the place of the Unix socket too, so it is trusted only if both would be.
+        -A | --auth*) [ "$2" = trust ] || loopback_method="$2" ;;
+        -E | --encoding) [[ "${2,,}" =~ ^(utf-?8|unicode)$ ]] || fail "POSTGRES_INITDB_ARGS has $1 $2, but the only encoding is UTF8" ;;
+        --locale | --lc-*)
+            [[ "${2,,}" =~ ^(c|posix|c\.utf-?8)$ ]] ||
+                fail "POSTGRES_INITDB_ARGS has $1 $2, but the only locale is C.UTF-8; remove it, and give columns a collation"
+            ;;
+        esac
+        shift 2
+    done
+    [ $# -eq 1 ] || fail "POSTGRES_INITDB_ARGS has the unknown argument $2"
+}
+
+write_defaults() {
+    local rules zone="${TZ:-UTC}"
+    rules="$(access_rule 127.0.0.1/32 "$loopback_method" && access_rule ::1/128 "$loopback_method" && access_rule all "$host_method")"
+    write_default pg_hba.conf "$rules"
+    zone="${zone#:}"
+    write_default postgresql.conf "listen_addresses = '*'" "timezone = '${zone//\'/\'\'}'"
+}
+
+access_rule() {
+    case "$2" in
+    trust | reject) echo "host all all $1 $2" ;;
+    scram-sha-256 | md5 | password) echo "host all all $1 scram-sha-256" ;;
+    *) fail "the authentication method \"$2\" is not supported; use scram-sha-256" ;;
+    esac
+}
+
+# Keeps a file that the user has put there, and replaces that of a failed attempt.
+write_default() {
+    if [ ! -s "$1" ] || { [ -e seriatim.new ] && [ "$(head -n 1 "$1")" = "$header" ]; }; then
+        printf '%s\n' "$header" "${@:2}" >"$1"
+    fi
+}
+
+start_server() {
+    local password line
+    rm -rf seriatim.new
+    mkdir -m 700 seriatim.new
+    printf '%s\n' "$1" "hba_file = 'pg_hba.conf'" >seriatim.new/postgresql.conf
+    access_rule 127.0.0.0/8 trust >seriatim.new/pg_hba.conf
+    # The role postgres always exists and needs a password. Nobody learns this one.
+    password="$(head -c 24 /dev/urandom | base64)"
+    exec {announcements}< <(SERIATIM_SUPERUSER_PASSWORD="$password" exec env -u SERIATIM_HTTP_ADDR seriatim embedded \
+        --data-dir "$PGDATA/seriatim.new" --sql-addr "$private_host:$PGPORT" --copy-dir "${SERIATIM_COPY_DIR:-$scripts}")
+    server=$!
+    until [[ "${line:-}" = "sql listening on "* ]]; do read -r -u "$announcements" line; done
+}
+
+# TimescaleDB's image has its extension in every database.
+create_superuser_and_database() {
+    PGUSER=postgres PGDATABASE=template1 PGOPTIONS='-c default_transaction_read_only=off -c client_min_messages=warning' \
+        sql --quiet --set "has_password=$((${#POSTGRES_PASSWORD} > 0))" <<'END'
+\getenv user POSTGRES_USER
+\getenv password POSTGRES_PASSWORD
+\getenv database POSTGRES_DB
+CREATE EXTENSION IF NOT EXISTS timescaledb;
+\connect postgres
+CREATE EXTENSION IF NOT EXISTS timescaledb;
+SELECT :'user' <> 'postgres' AS is_new_user, :'database' NOT IN (SELECT datname FROM pg_database) AS is_new_database \gset
+\if :is_new_user
+    CREATE ROLE :"user" LOGIN SUPERUSER CREATEDB CREATEROLE REPLICATION BYPASSRLS;
+\endif
+\if :has_password
+    ALTER ROLE :"user" PASSWORD :'password';
+\endif
+\if :is_new_database
+    CREATE DATABASE :"database" OWNER :"user";
+\endif
+END
+}
+
+run_script() {
+    cd /
+    export PGUSER="$POSTGRES_USER"
+    say "found $1"
+    case "$1" in
+    *.sh)
+        if [ -x "$1" ]; then "$1"; else bash -e -o pipefail -c '. "$0"' "$1"; fi
+        ;;
+    *.sql) PGDATABASE="$POSTGRES_DB" sql --file "$1" ;;
+    *.sql.gz) gzip -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
+    *.sql.xz) xz -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
+    *.sql.zst) zstd -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
+    *) say "it is not a script, and is skipped" ;;
+    esac
+}
+
+sql() {
+    psql --no-psqlrc --no-password --set ON_ERROR_STOP=1 --pset pager=off "$@"
+}
+
+say() {
+    echo "seriatim: $1" >&2
+}
+
+fail() {
+    say "$1"
+    exit 1
+}
+
+main "$@"
