@@ -32,7 +32,7 @@ class Panel {
   /** @param {Fields} query */
   constructor(query) {
     this.#query = query;
-    this.#chart.kind = query.chart ?? "";
+    this.#chart.choose(query.text, query.chart);
     const title = element("h2", {}, element("a", { href: linkToSaved(query), title: "Edit this query" }, query.name));
     this.card = element("section", { class: "card" }, title, this.#figure, this.#table, this.#note);
   }
@@ -63,7 +63,7 @@ class Panel {
   /** @type {(result: import("./server.js").Answer, span: Span) => void} */
   #show(result, span) {
     const { columns, rows } = result;
-    const isDrawn = this.#chart.show(result, span);
+    const isDrawn = this.#chart.show(this.#query.text, result, span);
     const value = rows.length === 1 && columns.length === 1 && isNumber(columns[0]) ? rows[0][0] : null;
     if (isDrawn) this.#table.replaceChildren();
     else if (value !== null) this.#table.replaceChildren(element("p", { class: "single", title: value }, numberText(value)));

@@ -28,7 +28,7 @@ let name = "";
 let author = "";
 
 /** @returns {import("./links.js").Fields} */
-const fields = () => ({ name, text: editor.statements().text, chart: chart.kind });
+const fields = (text = editor.statements().text) => ({ name, text, chart: chart.kindOf(text) });
 
 /** @param {string} text */
 function changed(text) {
@@ -42,7 +42,7 @@ function followRange() {
 
 function updateLink() {
   const text = editor.text();
-  if (shown?.text === text && history.mayKeep(text)) showLink("sql", { ...fields(), text });
+  if (shown?.text === text && history.mayKeep(text)) showLink("sql", fields(text));
 }
 
 /** @param {import("./links.js").Fields} linked */
@@ -52,8 +52,9 @@ export function openWorkbench(linked) {
   if (!linked.text) return;
   // The history keeps the text that the link replaces.
   if (![EXAMPLE, linked.text].includes(editor.text())) history.add(editor.text().trim());
-  [name, chart.kind] = [linked.name ?? "", linked.chart ?? ""];
+  name = linked.name ?? "";
   editor.replace(linked.text);
+  chart.choose(editor.text(), linked.chart);
   run({ isAutomatic: true });
 }
 
@@ -72,7 +73,8 @@ export async function showWorkbench() {
 export function openStatement(sql, role = "") {
   location.hash = "sql";
   editor.replace(sql);
-  [author, name, chart.kind] = [role, "", ""];
+  [author, name] = [role, ""];
+  chart.choose(sql);
   run({ explains: role !== "" });
 }
 
@@ -111,7 +113,7 @@ async function run({ explains = false, isAutomatic = false, statements: { from, 
     const outcome = result.truncated ? `Stopped after ${count(result.rows.length)} rows: use seriatim export to get all` : result.tag;
     say(outcome + (role && ` as ${role}`), `${Math.round(performance.now() - started)} ms`, ...result.notices);
     if (explains) showPlan(result);
-    else if (result.columns.length) showRows(result, span);
+    else if (result.columns.length) showRows(text, result, span);
     if (result.tag.startsWith("SELECT") && result.columns.length) shown = { from, text, choice: result.uses_range ? chosen : null };
     updateLink();
     if (/create|alter|drop/i.test(text)) refreshSchema().catch(report);
@@ -136,8 +138,8 @@ function showPlan(result) {
   tree.scrollTo((tree.scrollWidth - tree.clientWidth) / 2, 0);
 }
 
-/** @type {(result: import("./server.js").Result, span: import("./range.js").Span) => void} */
-function showRows(result, span) {
+/** @type {(text: string, result: import("./server.js").Result, span: import("./range.js").Span) => void} */
+function showRows(text, result, span) {
   showTable(byId("result"), result, "No rows.");
   byId("download").hidden = false;
   byId("download").onclick = () => {
@@ -145,7 +147,7 @@ function showRows(result, span) {
     element("a", { href, download: result.truncated ? "first-rows.csv" : "result.csv" }).click();
     URL.revokeObjectURL(href);
   };
-  chart.show(result, result.uses_range ? span : undefined);
+  chart.show(text, result, result.uses_range ? span : undefined);
 }
 
 byId("run").onclick = () => run();

@@ -3,7 +3,7 @@
 import { button, element, quiet } from "../elements.js";
 import { zoomTo } from "../range.js";
 import { aligned, plot } from "./plot.js";
-import { candleOrder, namesCandles, rightColumns, seriesOf } from "./series.js";
+import { candleOrder, namesCandles, rightColumns, seriesOf, withGaps } from "./series.js";
 
 /** @import { Span } from "../range.js" */
 /** @import { Answer } from "../server.js" */
@@ -12,7 +12,9 @@ const KINDS = { lines: "Lines", bars: "Bars", points: "Points", candles: "Candle
 
 export class Chart {
   /** A key of `KINDS`. With any other text, the result's columns decide. */
-  kind = "";
+  #kind = "";
+  /** @type {{text: string, columns?: string, names?: string[]}} The query that the kind and the axes were chosen for. */
+  #query = { text: "" };
   #figure;
   #options;
   /** @type {Map<string, boolean>} The columns that the viewer has put on an axis, and whether that is the right one. */
@@ -29,6 +31,25 @@ export class Chart {
     this.#options = options;
   }
 
+  /** @type {(text: string, kind?: string) => void} Begins anew with a query and its kind of chart. */
+  choose(text, kind = "") {
+    [this.#query, this.#kind] = [{ text }, kind];
+    this.#sides.clear();
+  }
+
+  /** @param {string} text */
+  kindOf(text) {
+    return text.trim() === this.#query.text.trim() ? this.#kind : "";
+  }
+
+  /** @type {(text: string, columns: string, names: string[]) => void} An edited query keeps the choices if it has the same columns, and one of the same series. */
+  #follow(text, columns, names) {
+    const former = this.#query;
+    const isAlike = columns === former.columns && names.some((name) => former.names?.includes(name));
+    if (text !== former.text && !isAlike) this.choose(text);
+    this.#query = { text, columns, names };
+  }
+
   clear() {
     this.#shown = null;
     this.#figure.replaceChildren();
@@ -36,18 +57,20 @@ export class Chart {
 
   /**
    * Returns whether anything is drawn. New values of the same series leave the legend and the pointer as they are.
+   * @param {string} text The query.
    * @param {Answer} result
    * @param {Span} [span] The page's time range, which zooming then changes.
    */
-  show(result, span) {
+  show(text, result, span) {
     const { series: all, isPartial, hasZone } = seriesOf(result);
-    const isChosen = Object.hasOwn(KINDS, this.kind);
+    this.#follow(text, JSON.stringify(result.columns), all.map(({ name }) => name));
+    const isChosen = Object.hasOwn(KINDS, this.#kind);
     if (!all.some(({ points }) => points.filter(([, value]) => value !== null).length > (isChosen ? 0 : 1))) {
       this.clear();
       return false;
     }
     const candles = candleOrder(all, result);
-    const wanted = isChosen ? this.kind : namesCandles(result) ? "candles" : "lines";
+    const wanted = isChosen ? this.#kind : namesCandles(result) ? "candles" : "lines";
     const kind = wanted === "candles" && !candles ? "lines" : wanted;
     const series = kind === "table" ? [] : (kind === "candles" && candles) || all;
     const [right, fixed] = [rightColumns(series), kind === "candles" ? 4 : 0];
@@ -66,13 +89,14 @@ export class Chart {
     const layout = JSON.stringify([kind, lines, hasZone, notes]);
     if (this.#shown?.layout !== layout) {
       const place = element("div", {});
-      const controls = this.#options.kindChanged ? this.#controls(wanted, lines.slice(fixed), !span && kind !== "table", () => this.show(result, span)) : [];
+      const controls = this.#options.kindChanged ? this.#controls(wanted, lines.slice(fixed), !span && kind !== "table", () => this.show(text, result, span)) : [];
       this.#figure.replaceChildren(place, element("figcaption", {}, ...controls, quiet(notes.join(" "))));
       this.#shown = kind === "table" ? null : { layout, drawn: plot(place, lines, { height: this.#options.height, kind, hasZone, zoom: span && zoomTo }) };
     }
     // The server has compared times without a zone in the zone of its session, which may not be UTC.
     const clips = hasZone || !result.uses_range;
-    this.#shown?.drawn.update(aligned(series.map(({ points }) => points), result.step), isInSpan ? span : undefined, clips);
+    const findsGaps = kind === "lines" && !result.step;
+    this.#shown?.drawn.update(aligned(series.map(({ points }) => (findsGaps ? withGaps(points) : points)), result.step), isInSpan ? span : undefined, clips);
     return this.#shown !== null;
   }
 
@@ -80,7 +104,7 @@ export class Chart {
   #controls(kind, lines, hasOwnZoom, redraw) {
     const kinds = element("select", { "aria-label": "Kind of chart" }, ...Object.entries(KINDS).map(([key, name]) => new Option(name, key, false, key === kind)));
     kinds.onchange = () => {
-      this.kind = kinds.value;
+      this.#kind = kinds.value;
       redraw();
       this.#figure.querySelector("select")?.focus();
       this.#options.kindChanged?.();

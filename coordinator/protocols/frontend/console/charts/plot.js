@@ -9,6 +9,8 @@ const HUES = [215, 25, 145, 320, 265, 50, 185, 0];
 const DAY_SECONDS = 86400;
 /** The share of the distance between two times that their bars or candles fill. */
 const FILLED = 0.75;
+/** In this mode of uPlot, a gap also covers the times within it that only other lines have. */
+const EXPAND_NULLS = 2;
 const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
 /** @param {string} colour A canvas does not know the page's variables. */
@@ -27,7 +29,7 @@ export function aligned(series, step = Infinity) {
     const broken = points.flatMap((point, at) => ((points[at + 1]?.[0] ?? end) - point[0] > step ? [point, [point[0] + step, null]] : [point]));
     return /** @type {uPlot.AlignedData} */ ([broken.map(([time]) => time), broken.map(([, value]) => value)]);
   });
-  return uPlot.join(tables);
+  return uPlot.join(tables, tables.map(() => [EXPAND_NULLS, EXPAND_NULLS]));
 }
 
 /** @type {(texts: string[], step: number) => string[]} */

@@ -9,6 +9,12 @@ const PRICES = ["open", "high", "low", "close"];
 const SERIES_MAX = 24;
 /** Columns get separate axes when their values differ by more than this factor. */
 const AXIS_FACTOR = 10;
+/** A distance between two times is compared with this many on each side, because a sensor may change its pace. */
+const NEIGHBOURS = 10;
+/** Distances are regular if their quartiles differ by no more than this factor. */
+const JITTER_FACTOR = 1.25;
+/** A gap is so many times longer than the usual distance. */
+const GAP_FACTORS = { regular: 1.75, irregular: 6 };
 
 /**
  * The columns that are drawn. If times repeat and no text tells their rows apart, the first integer is taken for an id.
@@ -49,6 +55,23 @@ export function seriesOf({ columns, rows }) {
   const series = [...groups.values()].flat();
   for (const { points } of series) points.sort(([a], [b]) => a - b);
   return { series, isPartial, hasZone: time >= 0 && hasZone(columns[time]) };
+}
+
+/** @type {(points: Series["points"]) => Series["points"]} Adds a null, which interrupts a line, wherever rows are missing. */
+export function withGaps(points) {
+  const times = points.map(([time]) => time).filter((time, at, all) => time !== all[at - 1]);
+  const distances = new Float64Array(times.slice(1)).map((time, at) => time - times[at]);
+  const least = distances.reduce((a, b) => Math.min(a, b), Infinity);
+  /** @type {Series["points"]} */
+  const gaps = [];
+  for (const [at, distance] of distances.entries()) {
+    if (distance <= GAP_FACTORS.regular * least) continue;
+    const around = distances.slice(Math.max(0, at - NEIGHBOURS), at + NEIGHBOURS + 1).sort();
+    const [short, usual] = [0.25, 0.75].map((share) => around[Math.floor(share * (around.length - 1))]);
+    const isRegular = around.length > 2 && usual <= JITTER_FACTOR * short;
+    if (distance > usual * GAP_FACTORS[isRegular ? "regular" : "irregular"]) gaps.push([times[at] + usual, null]);
+  }
+  return points.concat(gaps).sort(([a], [b]) => a - b);
 }
 
 /** @type {(result: Rows) => number[]} The columns with names such as `open` or `open_price`, in the order of a candle. */

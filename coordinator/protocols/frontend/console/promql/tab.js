@@ -19,14 +19,15 @@ let name = "";
 let evaluated = null;
 
 /** @returns {import("../links.js").Fields} */
-const fields = () => ({ name, text: editor.text(), chart: chart.kind, instant: field("instant").checked ? "yes" : "" });
+const fields = () => ({ name, text: editor.text(), chart: chart.kindOf(editor.text()), instant: field("instant").checked ? "yes" : "" });
 
 /** @param {import("../links.js").Fields} linked */
 export function openPromql(linked) {
   editor.focus();
   if (!linked.text) return;
-  [name, chart.kind, field("instant").checked] = [linked.name ?? "", linked.chart ?? "", Boolean(linked.instant)];
+  [name, field("instant").checked] = [linked.name ?? "", Boolean(linked.instant)];
   editor.replace(linked.text);
+  chart.choose(editor.text(), linked.chart);
   run();
 }
 
@@ -52,10 +53,12 @@ async function run() {
   byId("abort").hidden = false;
   say("Running…");
   try {
-    const result = await evaluate(fields(), span, signal);
+    const query = fields();
+    const result = await evaluate(query, span, signal);
     say(result.tag, `${Math.round(performance.now() - started)} ms`, ...result.notices);
     showTable(byId("points"), result, "No series.");
-    chart.show(result, span);
+    chart.show(query.text, result, span);
+    if (query.text === editor.text()) showLink("promql", fields());
   } catch (error) {
     if (signal !== running.signal) return;
     say(signal.aborted ? "Cancelled" : "Failed");
