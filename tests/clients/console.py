@@ -45,6 +45,7 @@ def walk(page: Page, url: str, name: str) -> None:
     enter(page, "Database", "metrics", "Enter")
     expect(page.locator("#figures")).to_contain_text("Data nodes up3 of 3")
     expect(page.locator("#servers tbody tr")).to_contain_text(["iB"] * 3)
+    expect(page.locator("#servers").get_by_role("cell", name="follower")).to_have_count(2)
     expect(page.locator("#tables")).to_contain_text("public.°C")
     expect(page.locator("#jobs")).to_contain_text("Retention Policy")
     expect(page.locator("#backups")).to_contain_text("No backup policy")

@@ -1,5 +1,6 @@
 // The schema browser: the tables and views that the role may use, with their columns.
 
+import { openCommits } from "./commits.js";
 import { button, byId, element, field, quiet } from "./elements.js";
 import { lookUp } from "./server.js";
 import { count } from "./values.js";
@@ -45,7 +46,8 @@ export function showSchema(relations, { insert, run }) {
   const entry = ({ sql, kind, columns }) => {
     const lines = columns.map((column) => element("div", {}, button(column.name, () => insert(column.sql), { class: "link" }), quiet(column.type)));
     const sample = button("Show rows", () => run(`SELECT * FROM ${sql} LIMIT 1000`));
-    const details = element("details", {}, element("summary", {}, `${sql} `, quiet(kind)), ...lines, sample);
+    const commits = kind === "view" ? "" : button("Commits", () => openCommits(sql));
+    const details = element("details", {}, element("summary", {}, `${sql} `, quiet(kind)), ...lines, sample, commits);
     details.open = unfolded.has(sql);
     details.ontoggle = () => unfolded[details.open ? "add" : "delete"](sql);
     return details;

@@ -5,6 +5,7 @@ import { linkTo } from "../links.js";
 import { lookUp } from "../server.js";
 import { showTable } from "../table.js";
 import { count, rounded, withoutFraction } from "../values.js";
+import { showStatus } from "./status.js";
 
 /** @import { Rows } from "../server.js" */
 
@@ -62,6 +63,7 @@ function showMatching(id, { columns, rows }, whenEmpty) {
 const figure = (number, style) => element("span", { class: number > 0 ? style : "" }, count(number));
 
 export async function showAlerts() {
+  await showStatus();
   const [counts, alerts, rules] = await Promise.all([COUNTS, ALERTS, RULES].map(lookUp));
   const [firing, pending] = counts.rows[0].map(Number);
   showFigures(byId("alert-figures"), {
@@ -69,7 +71,7 @@ export async function showAlerts() {
     Pending: figure(pending, "warning"),
     Rules: count(rules.rows.length),
     "Failing rules": figure(rules.rows.filter(([state]) => state === "failing").length, "bad"),
-    Warnings: figure(rules.rows.filter(([, , expression]) => JSON.parse(String(expression)).at(-1)).length, "warning"),
+    "Rules with warnings": figure(rules.rows.filter(([, , expression]) => JSON.parse(String(expression)).at(-1)).length, "warning"),
   });
   byId("alerts-title").textContent = firing + pending > ALERTS_MAX ? `The first ${count(ALERTS_MAX)} alerts` : "Alerts";
   const showLists = () => {

@@ -7,10 +7,11 @@ import { showTable } from "../table.js";
 import { count, size, withoutFraction } from "../values.js";
 import { showChunks } from "./chunks.js";
 import { fetchSamples } from "./graphs.js";
+import { showStatus } from "./status.js";
 import { showTier } from "./tier.js";
 
 const SERVERS = `SELECT server::text AS "Server", CASE WHEN NOT up THEN 'down' WHEN leaving THEN 'leaving' ELSE 'up' END AS "State",
-    role AS "Role", address AS "Address", data_node AS "Data node", version AS "Version"
+    CASE role WHEN 'voter' THEN 'follower' ELSE role END AS "Role", address AS "Address", data_node AS "Data node", version AS "Version"
   FROM seriatim_information.servers ORDER BY server`;
 /** The further columns of a server, and their fields in its latest sample. */
 const LOAD = { "Statements/s": "statements", "Rows written/s": "rows_written", Memory: "memory_bytes", "Free disk": "disk_free_bytes" };
@@ -64,6 +65,7 @@ const total = ({ rows }, at) => rows.reduce((sum, row) => sum + Number(row[at]),
 const share = (bad, all) => flagged(`${all - bad} of ${all}`, bad > 0);
 
 export async function showCluster() {
+  showTier(await showStatus());
   const [nodes, tables, jobs, backups] = await Promise.all([NODES, TABLES, JOBS, BACKUPS].map(lookUp));
   const [servers, slots, samples] = await Promise.all([lookUp(SERVERS), lookUp(SLOTS), fetchSamples(1)]);
   servers.columns.push(...Object.keys(LOAD).map((name) => ({ name, type: "double precision" })));
@@ -86,5 +88,5 @@ export async function showCluster() {
   showTable(byId("jobs"), jobs, "No policies or jobs.", FORMATS);
   showTable(byId("backups"), backups, "No backup policy: see add_backup_policy.", FORMATS);
   showTable(byId("slots"), slots, "No replication slots.", FORMATS);
-  await Promise.all([showChunks(), showTier()]);
+  await showChunks();
 }

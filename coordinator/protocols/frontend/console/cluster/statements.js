@@ -6,12 +6,15 @@ import { showTable } from "../table.js";
 import { literal, withoutFraction } from "../values.js";
 import { openStatement } from "../workbench.js";
 
+/** The importer's own look-ups begin with this. */
+const IMPORT_MARK = "SELECT /* import */";
 const RUNNING = `SELECT query_start AS "Action", pid AS "Process",
     pg_catalog.round(extract(epoch FROM pg_catalog.now() - query_start), 1) AS "Seconds",
     query AS "Statement", usename AS "Role", datname AS "Database", state AS "State", wait_event AS "Waits for"
   FROM pg_stat_activity WHERE state <> 'idle' AND pid <> pg_catalog.pg_backend_pid() AND query NOT LIKE '${OWN_MARK}%' ORDER BY query_start`;
 const SLOW = `SELECT query AS "Plan", duration_ms AS "ms", query AS "Statement", usename AS "Role", started AS "Started"
-  FROM seriatim_information.slow_queries WHERE datname = pg_catalog.current_database() AND query NOT LIKE '${OWN_MARK}%' ORDER BY duration_ms DESC`;
+  FROM seriatim_information.slow_queries WHERE datname = pg_catalog.current_database() AND query NOT LIKE '${OWN_MARK}%'
+    AND query NOT LIKE '${IMPORT_MARK}%' ORDER BY duration_ms DESC`;
 
 /** @type {import("../table.js").Formats} */
 const FORMATS = {
