@@ -45,13 +45,15 @@ check_failed_first_start() {
 
 check_first_start() {
     printf '#!/bin/sh\nmkfifo /tmp/gate && cat /tmp/gate\n' | install /dev/stdin init/4.sh
-    start_service "seriatim:$version" postgres -c shared_buffers=1GB -c "app.option=$password" --max-connections=17
+    start_service --env "POSTGRES_INITDB_ARGS=-k -E 'UTF-8' --locale=en_US.utf8" "seriatim:$version" \
+        postgres -c shared_buffers=1GB -c "app.option=$password" --max-connections=17
     wait_for test -p /tmp/gate
     expect_failure "no response" inside pg_isready
     expect_failure "no response" inside pg_isready -h localhost
     private_podman exec --user postgres "$container" sh -c ': >/tmp/gate'
     wait_for pg_isready
     expect "the server's user" 10001 "$(inside stat -c %u /proc/1)"
+    expect "the number of warnings about the locale" 1 "$(private_podman logs "$container" 2>&1 | grep -c 'sorts by code point')"
     expect "the settings" "script|$password|17|Asia/Tokyo" "$(query "SELECT current_setting('app.file'), current_setting('app.option'),
         current_setting('max_connections'), current_setting('TimeZone')")"
     expect "the extension" 1 "$(query "SELECT count(*) FROM pg_extension WHERE extname = 'timescaledb'")"
@@ -96,7 +98,7 @@ check_refusals() {
     expect_failure "needs a password" inside env POSTGRES_PASSWORD= docker-entrypoint.sh
     expect_failure "not both" inside env POSTGRES_PASSWORD_FILE=/dev/null docker-entrypoint.sh
     expect_failure ldap inside env POSTGRES_HOST_AUTH_METHOD=ldap docker-entrypoint.sh
-    expect_failure "only locale" inside env "POSTGRES_INITDB_ARGS=-k -E 'UTF-8' --locale=de_DE.UTF-8" docker-entrypoint.sh
+    expect_failure "only encoding" inside env POSTGRES_INITDB_ARGS=--encoding=LATIN1 docker-entrypoint.sh
     for setting in ssl=on archive_mode=on no_such_setting=1; do
         expect_failure "${setting%=*}" inside docker-entrypoint.sh -c "$setting"
     done

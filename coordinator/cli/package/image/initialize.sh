@@ -48,6 +48,7 @@ main() {
 }
 
 # An argument is accepted only if Seriatim does what it asks for, or if it changes neither answers nor logins.
+# A locale only gets a warning, because PostgreSQL's image has en_US.utf8 even without an argument.
 read_initdb_arguments() {
     local words
     loopback_method=trust
@@ -65,7 +66,8 @@ read_initdb_arguments() {
         -E | --encoding) [[ "${2,,}" =~ ^(utf-?8|unicode)$ ]] || fail "POSTGRES_INITDB_ARGS has $1 $2, but the only encoding is UTF8" ;;
         --locale | --lc-*)
             [[ "${2,,}" =~ ^(c|posix|c\.utf-?8)$ ]] ||
-                fail "POSTGRES_INITDB_ARGS has $1 $2, but the only locale is C.UTF-8; remove it, and give columns a collation"
+                say "warning: POSTGRES_INITDB_ARGS has $1 $2, but the only locale is C.UTF-8.
+Text sorts by code point, so \"Z\" comes before \"a\". For another order, give columns a collation."
             ;;
         esac
         shift 2
