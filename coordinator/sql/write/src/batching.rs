@@ -127,11 +127,14 @@ fn is_pure(expr: &Expr) -> bool {
     calls_only(expr, &mut |call| call.function.volatility != Volatility::Volatile)
 }
 
-/// Whether it reads no table, and calls only built-in functions that are `allowed`.
+/// Whether it reads no table, and calls only built-in functions that are `allowed`. A batch has only one statement time.
 fn calls_only(expr: &Expr, allowed: &mut dyn FnMut(&Call) -> bool) -> bool {
     let mut holds = !expr.needs_inlining();
     expr.visit(&mut |part| match &part.kind {
-        ExprKind::Call(call) => holds &= call.function.place != Place::Session && allowed(call),
+        ExprKind::Call(call) => {
+            holds &=
+                call.function.place != Place::Session && call.function.name != "statement_timestamp" && allowed(call)
+        }
         ExprKind::Subquery(_) => holds = false,
         _ => {}
     });

@@ -74,7 +74,7 @@ fn parameters_take_the_type_of_what_they_meet() {
 
 #[test]
 fn each_function_of_the_coordinator_has_a_body() {
-    let of_the_session = ["current_user", "current_database", "current_setting"];
+    let of_the_session = ["current_user", "current_database", "current_setting", "statement_timestamp"];
     let missing = tree::signatures::all().filter(|function| {
         function.place == tree::signatures::Place::Coordinator
             && !answers(*function)

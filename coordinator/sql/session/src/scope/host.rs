@@ -50,6 +50,7 @@ impl StatementHost {
             let value = match function.implementation {
                 "current_user" => Value::text(self.system.current_user()),
                 "current_database" => Value::text(self.system.current_database()),
+                "statement_timestamp" => Value::Timestamp(self.system.statement_started_us),
                 "current_setting" => {
                     self.setting(arguments[0].as_str(), arguments.get(1).is_some_and(Value::is_true))?
                 }

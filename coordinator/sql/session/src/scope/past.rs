@@ -219,7 +219,7 @@ fn at_time(condition: &Stored, time_us: i64) -> Result<Stored> {
     let time = timestamp_us_to_datetime(time_us).ok_or_else(|| Error::internal("the history has no such time"))?;
     let (mut expr, mut reads_clock) = (condition.expr()?.clone(), false);
     expr.rewrite::<Error>(&mut |part| {
-        if matches!(&part.kind, ExprKind::Call(call) if call.function.implementation == "now") {
+        if matches!(&part.kind, ExprKind::Call(call) if matches!(call.function.implementation, "now" | "statement_timestamp" | "clock_timestamp")) {
             *part = Expr::constant(PgType::Timestamptz, format!("{time}+00"));
             reads_clock = true;
         }

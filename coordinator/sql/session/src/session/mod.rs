@@ -87,7 +87,8 @@ impl Session {
         self.writes.unstored.clear();
         self.writes.transition.clear();
         self.txn.failover.is_repeatable = false;
-        self.txn.block.enter(&self.txn.variables, self.server.clock.now_us());
+        self.client.statement_started_us = self.server.clock.now_us();
+        self.txn.block.enter(&self.txn.variables, self.client.statement_started_us);
     }
 
     /// For what the session has handed to a write, when that calls it.

@@ -14,6 +14,8 @@ pub struct Client {
     /// Whether it has connected with `replication=database`.
     pub is_replication: bool,
     pub statements: Statements,
+    /// `statement_timestamp()`.
+    pub statement_started_us: i64,
     pub notices: Vec<Notice>,
     /// From plans, which cannot reach the session.
     pub late_notices: Arc<Mutex<Vec<Notice>>>,
@@ -40,6 +42,7 @@ impl Client {
             late_notices,
             subscription,
             advisory_locks_count: 0,
+            statement_started_us: 0,
             given,
         }
     }

@@ -1,4 +1,4 @@
-//! `now()` and `AT TIME ZONE`.
+//! `now()`, `clock_timestamp()` and `AT TIME ZONE`.
 
 use crate::columns::LastParsed;
 use crate::error::invalid;
@@ -10,24 +10,32 @@ use arrow::datatypes::{DataType, IntervalMonthDayNanoType, TimestampMicrosecondT
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::simplify::SimplifyContext;
+use proto::{Clock, SystemClock};
 use std::sync::Arc;
 use types::Zone;
 use types::calendar::US_PER_DAY;
 
 pub fn functions() -> Vec<Function> {
     vec![
-        Function::fixed("now", [], timestamptz(), now)
-            .alias("transaction_timestamp")
-            .alias("statement_timestamp")
-            .alias("clock_timestamp")
-            .stable()
-            .simplify(now_literal),
+        Function::fixed("now", [], timestamptz(), now).alias("transaction_timestamp").stable().simplify(now_literal),
+        Function::fixed("clock_timestamp", [], timestamptz(), clock_timestamp).volatile(),
         Function::new("timezone", zone_and_time, timezone),
     ]
 }
 
 fn now(call: &Call) -> Result<ArrayRef> {
     let times = TimestampMicrosecondArray::from_value(session_now(call.config), call.rows);
+    Ok(Arc::new(times.with_timezone("UTC")))
+}
+
+/// Programs use it in keys, because PostgreSQL takes more than a microsecond to insert a row. So each row waits for the clock's next
+/// microsecond. A node whose clock is behind the coordinator's counts from `now()`.
+fn clock_timestamp(call: &Call) -> Result<ArrayRef> {
+    let clock = SystemClock::new();
+    let mut last_us = clock.now_us();
+    let behind_us = (session_now(call.config) - last_us).max(0);
+    let ticks = std::iter::repeat_with(|| clock.now_us()).filter(|us| std::mem::replace(&mut last_us, *us) != *us);
+    let times = TimestampMicrosecondArray::from_iter_values(ticks.take(call.rows).map(|us| us + behind_us));
     Ok(Arc::new(times.with_timezone("UTC")))
 }
 

@@ -8,7 +8,7 @@ use arrow::array::{ArrayRef, AsArray, Int32Array, StringArray, TimestampMicrosec
 use arrow::datatypes::TimestampMicrosecondType;
 use datafusion::common::Result;
 use datafusion::logical_expr::Expr;
-use proto::{Error, SqlState};
+use proto::{Clock, Error, SqlState, SystemClock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use types::{PgType, parse_uuid, uuid_text, uuid_time};
@@ -81,6 +81,7 @@ fn uuid_of(us: i64, random: u128) -> Result<String> {
 /// takes a later microsecond than the one before.
 fn ascending(call: &Call) -> Result<ArrayRef> {
     static NEXT_US: AtomicI64 = AtomicI64::new(0);
+    NEXT_US.fetch_max(SystemClock::new().now_us(), Ordering::Relaxed);
     let (shifted, now) = (call.array(0)?, call.array(1)?);
     let times =
         shifted.as_primitive::<TimestampMicrosecondType>().iter().zip(now.as_primitive::<TimestampMicrosecondType>());

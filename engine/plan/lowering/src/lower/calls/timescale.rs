@@ -37,7 +37,7 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
             vec![value, Value::literal(hashed.spelled())]
         }
         uuid_v7::RANDOM => {
-            let time = args.first().cloned().map_or_else(|| called("now", Vec::new(), context), Ok)?;
+            let time = args.first().cloned().map_or_else(|| called("clock_timestamp", Vec::new(), context), Ok)?;
             vec![time, called("uuid", Vec::new(), context)?]
         }
         "time_bucket" | BUCKET if has_zone => args[..given_count(call, 3)].to_vec(),
