@@ -376,3 +376,18 @@ CREATE INDEX towns_sorted ON towns (name COLLATE "C", lower(name) DESC);
 -- The collation of a composite type's field.
 -- > SELECT (ROW('aachen')::town_name).name < 'Z'
 CREATE TYPE town_name AS (name text COLLATE "de-x-icu");
+-- Text search, a key with equal NULLs, a named NOT NULL constraint, and the trigger of a view.
+-- > SELECT line, words FROM log_lines WHERE words @@ to_tsquery('english', 'disk')
+-- > SELECT indexdef FROM pg_indexes WHERE tablename = 'log_lines' ORDER BY 1
+-- > SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE tgname = 'log_input_insert'
+CREATE TABLE log_lines (code int UNIQUE NULLS NOT DISTINCT, line text CONSTRAINT has_line NOT NULL,
+    words tsvector GENERATED ALWAYS AS (to_tsvector('english', line)) STORED);
+CREATE INDEX ON log_lines USING gin (words);
+CREATE VIEW log_input AS SELECT DISTINCT line FROM log_lines;
+CREATE FUNCTION log_line() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO public.log_lines (line) VALUES (NEW.line); RETURN NEW; END $$;
+CREATE TRIGGER log_input_insert INSTEAD OF INSERT ON log_input FOR EACH ROW EXECUTE FUNCTION log_line();
+INSERT INTO log_input VALUES ('two disks failed');
+-- A job of pg_cron.
+-- > SELECT jobname, schedule, command FROM cron.job
+CREATE EXTENSION pg_cron;
+SELECT cron.schedule('leap', '0 0 29 2 *', 'SELECT 1');

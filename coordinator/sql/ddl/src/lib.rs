@@ -59,7 +59,9 @@ mod validation;
 mod view;
 
 pub use caller::Caller;
-pub use column::column_domain::{copied_checks as domain_checks, default as domain_default};
+pub use column::column_domain::{
+    copied_checks as domain_checks, default as domain_default, recorded as recorded_domain,
+};
 pub use column::query_domains::trace as domain_trace;
 pub use constraint::index::name_default_indexes;
 pub use constraint::key_rebuild::reindex;

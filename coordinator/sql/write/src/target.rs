@@ -5,7 +5,7 @@ use crate::expressions::row_of;
 use binder::{BoundWrite, Generation, TableColumn, TableKey, Writable};
 use catalog::row_security::Policies;
 use catalog::search_path::find;
-use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use catalog::{CatalogState, Privilege, Relation as Found, Securable, ViewDef};
 use cluster::locks::Mode;
 use ddl::not_changeable;
 use definitions::policy::PolicyCommand;
@@ -39,7 +39,7 @@ pub fn writable(
         _ => None,
     };
     match found {
-        Some(Found::View(view)) => Ok(Some(Writable::View(for_binder(catalog, &view.as_table())))),
+        Some(Found::View(view)) => Ok(Some(Writable::View(for_binder(catalog, &view_as_table(catalog, view))))),
         found => found.map(|found| Ok(Writable::Table(for_binder(catalog, table_of(found)?)))).transpose(),
     }
 }
@@ -101,9 +101,20 @@ pub fn for_binder(catalog: &CatalogState, table: &TableDef) -> binder::Table {
 pub(crate) fn written(catalog: &CatalogState, id: TableId) -> Option<Arc<TableDef>> {
     match catalog.relation_by_id(id)? {
         Found::Table(table) => Some(Arc::clone(table)),
-        Found::View(view) => Some(view.as_table()),
+        Found::View(view) => Some(view_as_table(catalog, view)),
         Found::Sequence(_) => None,
     }
+}
+
+/// A view has no copies of its domains' defaults, and no note that they have constraints. The rows for its triggers need both.
+fn view_as_table(catalog: &CatalogState, view: &ViewDef) -> Arc<TableDef> {
+    let bare = view.as_table();
+    let columns = bare.columns.iter().map(|column| ColumnDef {
+        default: ddl::domain_default(catalog, &bare, column),
+        domain: ddl::recorded_domain(catalog, column.domain.get(), true),
+        ..column.clone()
+    });
+    Arc::new(TableDef { columns: columns.collect(), ..TableDef::clone(&bare) })
 }
 
 /// The target of a write that the server makes without a statement.

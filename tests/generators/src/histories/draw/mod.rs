@@ -9,6 +9,7 @@ mod query;
 mod schema;
 mod template;
 mod types;
+mod view_triggers;
 mod write;
 
 use super::markup::{ours, theirs};
@@ -49,6 +50,7 @@ pub fn history(seed: u64) -> Vec<Step> {
     if seed.is_multiple_of(LARGE_EVERY) {
         history.large_tables();
     }
+    history.view_triggers();
     history.steps
 }
 
