@@ -81,9 +81,14 @@ pub(super) fn constant_maker(def: &RelationDef) -> Option<ConstantMaker> {
         "pg_attribute" => objects::system_attributes,
         "pg_proc" => |fill, _| functions::built_in(fill),
         "pg_collation" => |fill, _| collations::rows(fill),
-        "pg_am" | "pg_language" | "pg_opclass" | "pg_range" | "pg_tablespace" | "pg_timezone_abbrevs" | "pg_type" => {
-            |fill, _| recorded(fill.def)
-        }
+        "pg_am"
+        | "pg_language"
+        | "pg_opclass"
+        | "pg_opfamily"
+        | "pg_range"
+        | "pg_tablespace"
+        | "pg_timezone_abbrevs"
+        | "pg_type" => |fill, _| recorded(fill.def),
         _ => return None,
     })
 }
