@@ -231,8 +231,14 @@ pub async fn leader_among(http_addrs: Vec<SocketAddr>) -> Result<usize> {
 }
 
 /// The user and system time of a process so far.
+#[cfg(target_os = "linux")]
 pub fn processor_time(id: u32) -> Result<Duration> {
     Ok(nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(id.try_into()?))?.now()?.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn processor_time(_id: u32) -> Result<Duration> {
+    bail!("this benchmark measures the processor time of other processes, which needs Linux")
 }
 
 /// The processor time of several processes so far.

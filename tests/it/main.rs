@@ -19,7 +19,7 @@
 //! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers` and `changes::subscriber`.
 //! - `SERIATIM_ZABBIX`, `SERIATIM_DBT`: where `applications` finds these programs; `tests/applications/run` sets them.
-//! - `SERIATIM_PYTHON`: a Python with the packages that `.ci/install.sh` lists.
+//! - `SERIATIM_PYTHON`: a Python with the packages that `.ci/requirements.txt` lists.
 //! - `SERIATIM_S3`: the loopback address of an S3 server that `tiers` uses instead of moto.
 //! - `SERIATIM_PREVIOUS_BINARY`: the binary of the previous release, for `upgrades`.
 //!

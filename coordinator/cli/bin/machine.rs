@@ -2,19 +2,26 @@
 //! files that it may hold open.
 
 use std::path::Path;
+use std::process::Command;
 
 /// The smaller of the machine's memory and the limits of the control groups this process is in. `None` where the system
-/// does not say (it is not Linux).
+/// does not say.
 pub fn memory_bytes() -> Option<u64> {
+    if cfg!(target_os = "macos") {
+        return printed_number("/usr/sbin/sysctl", &["-n", "hw.memsize"]);
+    }
     memory(|path| std::fs::read_to_string(path).ok())
 }
 
 /// The memory that this process occupies. `None` where the system does not say.
 pub fn resident_bytes() -> Option<u64> {
+    if cfg!(target_os = "macos") {
+        return printed_number("/bin/ps", &["-o", "rss=", "-p", &std::process::id().to_string()])?.checked_mul(1024);
+    }
     field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
 }
 
-/// The same without the program's code.
+/// The same without the program's code. It is asked for too often to start a program, so it is known only on Linux.
 pub fn anonymous_bytes() -> Option<u64> {
     field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
 }
@@ -48,6 +55,12 @@ fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     Some(limits.fold(total, u64::min))
 }
 
+/// macOS has no `/proc`, and its system calls would need unsafe code.
+fn printed_number(program: &str, arguments: &[&str]) -> Option<u64> {
+    let output = Command::new(program).args(arguments).output().ok()?;
+    String::from_utf8(output.stdout).ok()?.trim().parse().ok()
+}
+
 /// `MemTotal:       16307800 kB`
 fn field_bytes(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
@@ -72,6 +85,11 @@ mod tests {
         assert_eq!(memory_of(&[MEMINFO]), Some(1_024_000));
         assert_eq!(memory_of(&[]), None);
         assert_eq!(memory_of(&[("/proc/meminfo", "nothing")]), None);
+    }
+
+    #[test]
+    fn memory_is_known_on_this_system() {
+        assert!((1 << 20..memory_bytes().unwrap()).contains(&resident_bytes().unwrap()));
     }
 
     #[test]

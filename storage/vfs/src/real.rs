@@ -1,4 +1,7 @@
 //! [`Vfs`] on the operating system's files.
+//!
+//! On macOS, `fsync` leaves data in the drive's cache. The standard library's `sync_data` and `sync_all` use `F_FULLFSYNC` there,
+//! which does not, so every sync must go through them.
 
 use super::{DirLock, Vfs, VfsFile};
 use parking_lot::Mutex;
@@ -8,7 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Linux takes at most 1024 slices in one `writev`.
+/// Linux and macOS take at most 1024 slices in one `writev`.
 const SLICES_MAX: usize = 1024;
 
 pub struct RealVfs;
@@ -66,7 +69,11 @@ impl Vfs for RealVfs {
             // A relative path ends there.
             let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
             match File::open(parent) {
-                Ok(parent) => parent.sync_all(),
+                Ok(parent) => parent.sync_all().or_else(|error| match error.kind() {
+                    // A read-only file system, such as the root of macOS, has no new names and may refuse to sync.
+                    io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::InvalidInput => Ok(()),
+                    _ => Err(error),
+                }),
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
                 Err(error) => Err(error),
             }

@@ -4,11 +4,10 @@ use super::servers::{THREE_UP, whole};
 use super::*;
 use crate::cluster::{Machines, binary};
 use crate::failures::full_disk::SmallDisk;
-use std::io::Write;
-use std::process::{Command, Stdio};
 
 const WRITE: &str = "UPDATE t SET v = v + 1; SELECT count(*) = 10 FROM t";
 /// No timeout of a call can rescue a test.
+#[cfg(target_os = "linux")]
 const NO_TIMEOUTS: [&str; 4] = ["--node-stage-timeout", "1h", "--node-commit-timeout", "1h"];
 
 async fn started(mut machines: Machines) -> Machines {
@@ -36,6 +35,9 @@ fn safe_to_stop(machines: &Machines, machine: usize, flags: &[&str]) -> (i32, St
 /// Compiles a library that the servers are started with.
 #[cfg(target_os = "linux")]
 fn preload(machines: &mut Machines, source: &[u8]) {
+    use std::io::Write;
+    use std::process::{Command, Stdio};
+
     let library = machines.dir.path().join("preloaded.so");
     let arguments = ["-shared", "-fPIC", "-x", "c", "-", "-o"];
     let mut compiler = Command::new("cc").args(arguments).arg(&library).stdin(Stdio::piped()).spawn().unwrap();

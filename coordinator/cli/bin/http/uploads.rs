@@ -103,18 +103,26 @@ pub fn read_as_child(dir: &Path) -> anyhow::Result<()> {
     // If the machine runs out of memory all the same, Linux is to end this process rather than the server. Where a whole
     // control group is ended, as in Kubernetes, only a limit with room for this process helps.
     let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    let limits = [
-        (Resource::DATA, MEMORY_BYTES_MAX),
-        (Resource::CPU, CPU_SECONDS_MAX),
-        (Resource::FSIZE, upload::BYTES_MAX),
-        (Resource::CORE, 0),
-    ];
+    let mut limits = vec![(Resource::CPU, CPU_SECONDS_MAX), (Resource::FSIZE, upload::BYTES_MAX), (Resource::CORE, 0)];
+    if cfg!(target_os = "macos") {
+        std::thread::spawn(exit_when_too_large);
+    } else {
+        limits.push((Resource::DATA, MEMORY_BYTES_MAX));
+    }
     for (resource, limit) in limits {
         let limit = limit.min(resource.get()?.1);
         resource.set(limit, limit)?;
     }
     crate::zones::install();
     upload::run(dir)
+}
+
+/// Stands in for the limit on memory, which macOS refuses to set. Its thread ends with the child.
+fn exit_when_too_large() {
+    while crate::machine::resident_bytes().is_none_or(|bytes| bytes <= MEMORY_BYTES_MAX) {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    std::process::exit(1);
 }
 
 /// Keeps the SQLSTATE, and puts the file and its lines before the message.
