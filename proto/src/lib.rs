@@ -40,6 +40,7 @@ pub mod lsn;
 pub mod metrics;
 pub mod numeric;
 pub mod peer;
+pub mod protobuf;
 pub mod raw_bytes;
 pub mod scan;
 pub mod serving;

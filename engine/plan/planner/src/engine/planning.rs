@@ -72,8 +72,9 @@ impl Planned {
         let Planned { plan, scope, work, .. } = self;
         match work {
             Work::Operators(task) => {
-                let begun =
-                    async move { Ok(execute_stream(plan, task).map_err(from_datafusion)?.map_err(from_datafusion)) };
+                let begun = async move {
+                    Ok::<_, Error>(execute_stream(plan, task).map_err(from_datafusion)?.map_err(from_datafusion))
+                };
                 futures::stream::once(begun).try_flatten().boxed()
             }
             Work::Relay(remote) if remote.fragment.parts.len() == 1 => remote.node_rows(0, None, scope),

@@ -10,9 +10,9 @@
 //! difference from the count of the one before.
 
 use super::STALE_BITS;
-use super::protobuf::{Decoded, Malformed, Value, signed};
 use crate::http::answer::invalid;
 use promql::{Histogram, ResetHint};
+use proto::protobuf::{Decoded, Malformed, Value, signed};
 use proto::wire::prometheus as wire;
 use proto::{Error, Result};
 

@@ -1,6 +1,6 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 //!
-//! `write` and `otlp` read `protobuf` and each native `histogram` in place, and collect `samples` with their `series_texts` and `metadata`.
+//! `write` and `otlp` read Protocol Buffers and each native `histogram` in place, and collect `samples` with their `series_texts` and `metadata`.
 //! Of two `senders` of the same samples, one is stored. Their table and that of the metadata are each a `companion` of the samples.
 //! The query `api` reads its `parameters`, asks the `source`, and answers in `json`. Monitoring shows its `description`.
 //! Rules do both through an `own_session`, and `rules` lists them with their alerts.
@@ -15,7 +15,6 @@ mod metadata;
 mod otlp;
 mod own_session;
 mod parameters;
-mod protobuf;
 mod read;
 mod rules;
 mod samples;

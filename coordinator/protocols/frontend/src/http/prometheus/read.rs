@@ -4,7 +4,6 @@
 //! request  1 query, 2 accepted form      query  1 start, 2 end, 3 matcher      matcher  1 comparison, 2 name, 3 value
 //! ```
 
-use super::protobuf::{Fields, Value};
 use super::{QUERY_BYTES_PER_BYTE, histogram, source};
 use crate::http::answer::{invalid, too_large};
 use crate::http::client::Client;
@@ -12,6 +11,7 @@ use crate::http::memory::Memory;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use promql::{Comparison, Histogram, Labels, Matcher};
+use proto::protobuf::{Fields, Value};
 use proto::wire::prometheus::{Label, Message, QueryResult, ReadResponse, Sample, Series};
 use proto::{Error, Result};
 use samples::{Part, Request};

@@ -9,7 +9,6 @@
 //! ```
 
 use super::metadata::type_name;
-use super::protobuf::{Decoded, Fields, Malformed, NOT_UTF8, Value};
 use super::samples::{BAD_LABELS, Sample, Samples};
 use super::senders::{self, Deduplicated};
 use super::series_texts::{CachedLabels, SeriesCache, SeriesTexts};
@@ -22,6 +21,7 @@ use crate::http::points::WriteContext;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use parking_lot::RwLock;
+use proto::protobuf::{Decoded, Fields, Malformed, NOT_UTF8, Value};
 use proto::{Error, Result, Shortcut};
 use std::time::Duration;
 

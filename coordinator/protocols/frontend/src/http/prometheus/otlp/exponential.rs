@@ -2,9 +2,9 @@
 
 use super::message::{Field, Node};
 use crate::http::prometheus::histogram::{INDEX_OUT_OF_RANGE, push, refusal, stored_form};
-use crate::http::prometheus::protobuf::Value;
 use promql::Histogram;
 use proto::Result;
+use proto::protobuf::Value;
 
 /// Prometheus ignores the threshold of a data point, and gives all histograms this one.
 const ZERO_THRESHOLD: f64 = 1e-128;

@@ -1,8 +1,8 @@
 //! One way to read a message of OTLP, whether it is in Protocol Buffers or in JSON. Both are read in place.
 
-use crate::http::prometheus::protobuf::{Fields, Value, WRONG_TYPE, signed};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use proto::protobuf::{Fields, Value, WRONG_TYPE, signed};
 use proto::{Result, jsonb};
 use std::borrow::Cow;
 

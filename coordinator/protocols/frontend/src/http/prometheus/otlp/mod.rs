@@ -7,7 +7,6 @@ mod message;
 mod names;
 mod translate;
 
-use super::protobuf::{Value, push_bytes, push_varint};
 use crate::http::answer::{failure, in_json};
 use crate::http::client::Client;
 use crate::http::memory::Memory;
@@ -15,6 +14,7 @@ use crate::http::points::WriteContext;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use message::Node;
+use proto::protobuf::{Value, push_bytes, push_varint};
 use proto::{Error, Result, SqlState};
 use serde_json::json;
 use translate::Translation;

@@ -4,9 +4,9 @@
 
 use super::choice::Sender;
 use crate::http::memory::Memory;
-use crate::http::prometheus::protobuf::{Decoded, Fields, Malformed, Value, push_bytes, push_varint};
 use crate::http::prometheus::version::{Counts, SYMBOL_FIELD, Version};
 use proto::Result;
+use proto::protobuf::{Decoded, Fields, Malformed, Value, push_bytes, push_varint};
 use std::ops::Range;
 
 const CLUSTER: &[u8] = b"cluster";

@@ -1,6 +1,6 @@
 //! Reads the fields of a Protocol Buffers message in place, without allocating.
 
-use crate::http::answer::invalid;
+use crate::{Error, SqlState};
 
 /// Why the bytes are not the expected message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,9 +12,9 @@ pub const WRONG_TYPE: Malformed = Malformed("a field has the wrong type");
 pub const NOT_UTF8: Malformed = Malformed("a text is not UTF-8");
 const TRUNCATED: Malformed = Malformed("it ends within a field");
 
-impl From<Malformed> for proto::Error {
-    fn from(Malformed(why): Malformed) -> proto::Error {
-        invalid(format!("the body is no message of this protocol: {why}"))
+impl From<Malformed> for Error {
+    fn from(Malformed(why): Malformed) -> Error {
+        Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("the body is no message of this protocol: {why}"))
     }
 }
 
@@ -137,6 +137,12 @@ pub fn push_varint(out: &mut Vec<u8>, mut number: u64) {
         number >>= 7;
     }
     out.push(number as u8);
+}
+
+/// Appends an integer as the field with this number.
+pub fn push_integer(out: &mut Vec<u8>, number: u64, value: i64) {
+    push_varint(out, number << 3);
+    push_varint(out, value.cast_unsigned());
 }
 
 /// Appends a text or a message as the field with this number.
