@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const FOLDERS: [&str; 2] = ["coordinator/cli/bin", "coordinator/cli/tools/src"];
-/// Their SQL is shown to users as an example or as advice.
-const EXAMPLES: [&str; 3] = ["demo/tutorial.rs", "demo/wind_farm.rs", "status/problems.rs"];
+/// Their SQL is shown to users as an example.
+const EXAMPLES: [&str; 2] = ["demo/tutorial.rs", "demo/wind_farm.rs"];
 /// Forms of the grammar, which only look like calls.
 const FORMS: [&str; 5] = ["coalesce", "extract", "greatest", "least", "nullif"];
 
@@ -53,7 +53,9 @@ fn every_call_names_its_schema() {
     let tables =
         tables.iter().filter(|path| path.extension().is_some_and(|it| it == "txt")).map(read).collect::<String>();
     let signatures = tables.lines().filter(|line| !line.starts_with('#')).filter_map(|line| calls(line).next());
-    let builtins = signatures.filter(|name| !name.is_empty() && !FORMS.contains(name)).collect::<BTreeSet<_>>();
+    let builtins = signatures
+        .filter(|name| !name.is_empty() && !name.contains('.') && !FORMS.contains(name))
+        .collect::<BTreeSet<_>>();
     assert!(builtins.contains("quote_ident") && builtins.contains("count"));
 
     let mut plain = Vec::new();

@@ -8,5 +8,6 @@ pub mod holds;
 pub mod partial_restore;
 pub mod publications;
 pub mod restore_chunks;
+mod revert;
 pub mod snapshots;
 pub mod undo;

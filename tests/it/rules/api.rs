@@ -29,7 +29,9 @@ async fn the_endpoints_list_and_filter_what_the_role_may_see() {
     assert_eq!(data("alerts"), json!({"alerts": []}));
     let hot = "{ alert: Hot, expr: 'vector(35.5)', for: 1h, labels: { team: a }, annotations: { is: '{{ $value }}' } }";
     session.run(&load("a.yml", &group("interval: 500ms, limit: 9", &[hot, "{ record: copy, expr: temp }"]))).await;
-    session.run(&load("b.yml", &group("type: sql, interval: 500ms", &["{ alert: Bad, expr: 'SELECT 1 / 0' }"]))).await;
+    session
+        .run(&load("b.yml", &group("type: sql, interval: 500ms", &["{ alert: Bad, expr: 'SELECT 1 / 0 AS value' }"])))
+        .await;
     until(&session, "SELECT health FROM seriatim_information.rules ORDER BY file", &["ok", "ok", "err"]).await;
 
     let alerts = json!([

@@ -2,7 +2,7 @@
 
 use super::{group, load};
 use crate::backups::backup::run;
-use crate::cluster::{Cluster, Shape, connect, scratch_dir};
+use crate::cluster::{Cluster, Shape, binary, connect, scratch_dir};
 use crate::replicas::until;
 
 const DEFINED: &str = "SELECT file, group_name, group_type, evaluation_interval, query_offset, group_limit, position, kind, name, expr,
@@ -32,6 +32,11 @@ async fn a_bad_file_is_refused_with_its_line_and_changes_nothing() {
         ("type: sql", "{ alert: A, expr: 'SELECT 1; SELECT 2' }"),
         ("type: sql", "{ alert: A, expr: 'DELETE FROM t RETURNING 1' }"),
         ("type: sql", "{ alert: A, expr: 'WITH d AS (DELETE FROM t) SELECT 1' }"),
+        ("type: sql", "{ alert: A, expr: 'SELECT relnmae FROM pg_class' }"),
+        ("type: sql", "{ alert: A, expr: 'SELECT mxa(1) AS value' }"),
+        ("type: sql", "{ alert: A, expr: 'SELECT 1 + 1' }"),
+        ("type: sql", "{ alert: A, expr: 'SELECT now() - $1 AS value' }"),
+        ("type: sql", "{ alert: A, expr: 'SELECT $2::int AS value' }"),
         ("type: sql", "{ record: r, expr: 'SELECT 1' }"),
     ] {
         let said =
@@ -50,6 +55,33 @@ async fn a_bad_file_is_refused_with_its_line_and_changes_nothing() {
     assert!(session.lines(DEFINED).await.is_empty());
     run(&cluster, &[], &["rules", "load", &file("good.yml", &shown)]).unwrap();
     assert_eq!(session.lines(DEFINED).await, defined);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_misspelled_name_does_not_replace_a_rule_that_works() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (path, session) = (dir.path().join("a.yml"), cluster.connect().await);
+    let load_query = |query: &str| {
+        std::fs::write(&path, group("type: sql", &[&format!("{{ alert: A, expr: '{query}' }}")])).unwrap();
+        let address = cluster.sql_addr().to_string();
+        let output = binary().args(["rules", "load", "--sql-addr", &address]).arg(&path).output().unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        if output.status.success() { Ok(said) } else { Err(said) }
+    };
+    let good = "SELECT twice(temp) AS value FROM readings WHERE time <= $1";
+    assert!(load_query(good).unwrap().contains("rule A of a.yml cannot run yet: line 3: "));
+
+    // The rule has the search path of its role, and not that of the session that loads it.
+    let setup = "CREATE SCHEMA plant; CREATE TABLE plant.readings (time timestamptz, temp float);
+        CREATE FUNCTION plant.twice(float) RETURNS float LANGUAGE sql AS 'SELECT 2 * $1';
+        ALTER ROLE postgres SET search_path = plant";
+    session.run(setup).await;
+    assert!(!load_query(good).unwrap().contains("cannot run"));
+    for (right, wrong) in [("temp", "tmep"), ("readings", "raedings"), ("twice", "twcie")] {
+        let said = load_query(&good.replace(right, wrong)).unwrap_err();
+        assert!(said.contains("line 3: ") && said.contains(wrong), "{said}");
+    }
+    assert_eq!(session.value("SELECT expr FROM seriatim_information.rules").await, good);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -114,7 +114,7 @@ async fn sql_rules_only_read_and_keep_their_alerts_when_they_fail() {
         "{ alert: Writes, expr: 'SELECT logged() AS value' }",
         "{ alert: Warm, expr: \"SELECT device, temp AS value FROM readings WHERE time > $1 - interval '1 hour' AND temp > -15\" }",
         "{ alert: Bare, expr: 'SELECT NULL::text AS nothing' }",
-        "{ alert: Unnamed, expr: 'SELECT 1 + 1' }",
+        "{ alert: Text, expr: 'SELECT chr(97) AS value' }",
         "{ alert: Many, expr: 'SELECT n FROM generate_series(1, 3) n' }",
     ];
     session.run("LISTEN seriatim_alerts").await;
@@ -124,11 +124,11 @@ async fn sql_rules_only_read_and_keep_their_alerts_when_they_fail() {
     let alerts = "SELECT name, value FROM seriatim_information.alerts ORDER BY position";
     assert_eq!(session.lines(alerts).await, ["Warm|-10.5", "Bare|1"]);
     let failing = "SELECT name FROM seriatim_information.rules WHERE health = 'err' ORDER BY position";
-    assert_eq!(session.lines(failing).await, ["Writes", "Unnamed", "Many"]);
+    assert_eq!(session.lines(failing).await, ["Writes", "Text", "Many"]);
     assert_eq!(session.value("SELECT count(*), to_regclass('prometheus') FROM log").await, "0|");
 
     session.run("DROP TABLE readings").await;
-    until(&session, failing, &["Writes", "Warm", "Unnamed", "Many"]).await;
+    until(&session, failing, &["Writes", "Warm", "Text", "Many"]).await;
     assert_eq!(session.lines(alerts).await, ["Warm|-10.5", "Bare|1"]);
     assert!(!session.was_notified().await);
 }

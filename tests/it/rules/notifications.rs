@@ -61,7 +61,10 @@ async fn each_address_has_its_own_retries_and_repeats_and_the_status_names_what_
     let status = binary().args(["status", "--sql-addr", &cluster.sql_addr().to_string()]).output().unwrap();
     let (status, log) = (String::from_utf8(status.stdout).unwrap(), cluster.log(Member::Coordinator(0)));
     assert!(status.contains("rule Broken of a.yml fails"), "{status}");
-    for text in [status, log] {
+    let problems = "SELECT problem ->> 'message' FROM json_array_elements(seriatim_status() -> 'problems') AS problem";
+    let problems = session.lines(problems).await.join("\n");
+    let listed = binary().args(["rules", "list", "--sql-addr", &cluster.sql_addr().to_string()]).output().unwrap();
+    for text in [status, log, problems, String::from_utf8(listed.stderr).unwrap()] {
         assert!(text.contains(&format!("http://{}", receiver.addr)) && !text.contains("ann:"), "{text}");
     }
 

@@ -15,8 +15,11 @@ use proto::{NodeName, SqlState};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 const SUPERUSER_PASSWORD: &str = "SERIATIM_SUPERUSER_PASSWORD";
+/// The default of `--history`, for the demo, which has no such flag.
+const HISTORY: Duration = Duration::from_secs(20 * 60);
 
 pub struct ClusterOptions {
     pub data_dir: PathBuf,
@@ -75,7 +78,7 @@ impl ClusterOptions {
             backups: None,
             tier: Tier::default(),
             alerts: rules::NotifierOptions::default(),
-            core: cluster::ClusterOptions::default(),
+            core: cluster::ClusterOptions { history: HISTORY, ..cluster::ClusterOptions::default() },
         }
     }
 

@@ -5,6 +5,7 @@ use crate::client::connection::{Column, Connection, Row};
 use crate::shell::output::{Format, Output};
 use crate::terminal::tell;
 use anyhow::{Context, bail, ensure};
+use cluster::status::{ClusterStatus, Problem};
 use serde_json::{Map, Value};
 use std::io::Write;
 use std::path::PathBuf;
@@ -15,6 +16,7 @@ const LIST: &str = "
     SELECT file, group_name, name, CASE WHEN scheduled THEN coalesce(state, kind) ELSE 'paused' END, health,
         pg_catalog.date_trunc('second', last_evaluation), coalesce(last_error, warning)
     FROM seriatim_information.rules ORDER BY file, group_position, position";
+const MAY_SEE_STATUS: &str = "SELECT 1 WHERE pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE')";
 const SHOW: &str = "
     SELECT position, group_name, group_type, extract(epoch FROM evaluation_interval), extract(epoch FROM query_offset), group_limit,
         kind, name, expr, extract(epoch FROM for_duration), extract(epoch FROM keep_firing_for), labels, annotations
@@ -117,12 +119,29 @@ async fn call_all(login: &Login, calls: &[(&str, String)], (verb, done): (&str, 
 }
 
 async fn list(args: &List) -> anyhow::Result<()> {
-    let rows = connect(&args.login).await?.look_up(LIST).await?;
+    let mut connection = connect(&args.login).await?;
+    let rows = connection.look_up(LIST).await?;
     let mut output = Output::new(if args.json { Format::Json } else { Format::Table });
     output.begin(LISTED.into_iter().map(|name| Column { name: name.to_owned(), type_oid: TEXT_OID }).collect());
     rows.into_iter().try_for_each(|row| output.row(row))?;
     output.end()?;
-    output.flush()
+    output.flush()?;
+    warn_of_alertmanagers(&mut connection).await
+}
+
+/// A healthy rule pages nobody if its alerts do not arrive.
+async fn warn_of_alertmanagers(connection: &mut Connection) -> anyhow::Result<()> {
+    if connection.look_up(MAY_SEE_STATUS).await?.is_empty() {
+        tell("note: only superusers and members of pg_monitor see whether alerts reach the Alertmanagers");
+        return Ok(());
+    }
+    let json = connection.look_up(crate::status::QUERY).await?.into_iter().flatten().flatten().collect::<String>();
+    let status = serde_json::from_str::<ClusterStatus>(&json).context("the server's status cannot be read")?;
+    for alertmanager in &status.rules.failing_alertmanagers {
+        let Problem { message, remedy, .. } = alertmanager.problem();
+        tell(&format!("warning: {message}\n  {remedy}"));
+    }
+    Ok(())
 }
 
 async fn show(args: &Show) -> anyhow::Result<()> {

@@ -4,18 +4,19 @@ use crate::Caller;
 use crate::caller::Name;
 use crate::errors::{no_privilege, no_schema};
 use crate::hypertable::new_hypertable::NewHypertable;
+use binder::BoundQuery;
 use catalog::{Access, CatalogChange, CatalogState, Job, Relation, Right};
 use cluster::locks::Mode;
 use definitions::{ChunkDef, Constraint, TableDef};
 use futures::future::BoxFuture;
 use gateway::{Cluster, Transaction};
 use planner::{Bindable, Engine, QueryContext};
-use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
+use proto::{ColumnId, Error, Lsn, Result, Rng, SqlState, TableId, TimeRanges};
 use service::{Notice, Outcome, OutputColumn, RowStream};
 use std::sync::Arc;
-use syntax::ast::{OnCommitAction, Statement};
+use syntax::ast::{OnCommitAction, SelectStmt, Statement};
 use tokio::sync::Mutex;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 /// The columns of a query, and its rows if they were asked for.
 type Selected = (Arc<[OutputColumn]>, Option<RowStream>);
@@ -69,6 +70,13 @@ pub trait Context: Send + 'static {
 
     /// Refuses a query that cannot be prepared or may not be read, and with `physical` one that has no physical plan.
     fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>>;
+
+    /// Binds a query with the settings that a new session of the current role would have, and checks that it may read the relations.
+    fn bind_as_after_login<'a>(
+        &'a mut self,
+        query: &'a SelectStmt,
+        parameters: &'a [Option<PgType>],
+    ) -> BoxFuture<'a, Result<BoundQuery>>;
 
     /// Runs a query that is already bound.
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
@@ -126,6 +134,8 @@ pub enum Upkeep {
     ImportBuckets(ImportBuckets),
     DropChunks(TableId, Vec<Arc<ChunkDef>>),
     UndoDrops(UndoDrops),
+    /// Undoes what the commit at this position did to the rows of the table.
+    Revert(TableId, Lsn),
     /// Has a job's check function look at its configuration, as the job's owner.
     CheckConfig {
         owner: String,

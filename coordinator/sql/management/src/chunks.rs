@@ -1,4 +1,4 @@
-//! `show_chunks`, `drop_chunks` and `restore_chunks`.
+//! `show_chunks` and `drop_chunks`, and `restore_chunks` and `revert`, which bring rows back.
 
 use crate::arguments::{Arguments, void};
 use crate::host::Host;
@@ -132,6 +132,14 @@ pub fn restore(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     }
     let publish = (!args.value("publish").is_null()).then(|| args.bool("publish", false));
     host.afterwards.upkeep.push(Upkeep::UndoDrops(UndoDrops { table: table.id, since_us, window, publish }));
+    Ok(vec![void()])
+}
+
+pub fn revert(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let table = host.table(args.oid("relation"))?;
+    host.check_owner(&table)?;
+    let position = args.text("lsn").ok_or_else(|| invalid_value("lsn cannot be NULL"))?.parse()?;
+    host.afterwards.upkeep.push(Upkeep::Revert(table.id, position));
     Ok(vec![void()])
 }
 

@@ -72,6 +72,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "show_chunks" => runs(chunks::show),
         "drop_chunks" => runs(chunks::drop).with_lock(Lock::OfDroppingChunks),
         "restore_chunks" => runs(chunks::restore),
+        "seriatim.revert" => runs(chunks::revert),
         "merge_chunks" => runs(rechunk::merge),
         "split_chunk" => runs(rechunk::split),
         "reorder_chunk" => runs(reorder::chunk),

@@ -15,6 +15,7 @@
 //! - [`Group`] and [`Alerts`] are stored as JSON. Later releases must read it, so a new field needs a default.
 
 mod alerts;
+mod columns;
 mod file;
 mod recording;
 mod rule;
@@ -24,6 +25,7 @@ mod template;
 mod tests;
 
 pub use alerts::{ALERTS_MAX, Alert, Alerts, Outcome, Progress, RESOLVED_KEPT_MS, State, Tick};
+pub use columns::{VALUE_COLUMN, check_columns};
 pub use file::{FILE_BYTES_MAX, parse_file};
 pub use promql::InstantSample as Sample;
 pub use recording::recorded_labels;

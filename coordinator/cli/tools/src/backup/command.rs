@@ -1,6 +1,7 @@
 //! `seriatim backup`: one backup over a connection, which begins again if that is lost.
 
 use super::base::Reading;
+use super::rescue::last_attempt;
 use super::source::{SnapshotReader, code_of};
 use super::write::{self, Plan, unless_stopped};
 use super::{Backup, prune, verify};
@@ -25,7 +26,15 @@ pub async fn run(
         return verify::run(&args.repository, key).await;
     }
     let base = (!args.full).then_some(if args.trust_base { Reading::Nothing } else { Reading::All });
-    let plan = Plan { place: args.repository.clone(), key, base, skip_unavailable: args.skip_unavailable, hold: None };
+    let is_attempt = !args.as_of.eq_ignore_ascii_case("now");
+    let plan = Plan {
+        is_attempt,
+        place: args.repository.clone(),
+        key,
+        base,
+        skip_unavailable: args.skip_unavailable,
+        hold: None,
+    };
     let mut source = SnapshotReader::connect(&args.login, &args.as_of).await?;
     let (stop, mut restarts_count) = (stop_on_signals()?, 0);
     let written = loop {
@@ -42,6 +51,16 @@ pub async fn run(
         writeln!(std::io::stdout(), "left out {gap}: it is unavailable")?;
     }
     writeln!(std::io::stdout(), "{written}")?;
+    if is_attempt {
+        let (entries, own) = (written.repository.entries().await?, &written.entry);
+        if last_attempt(&written.repository, &entries).await?.is_none_or(|(_, position)| entries[position] != *own) {
+            writeln!(
+                std::io::stderr(),
+                "warning: {} has a newer backup. To restore this one, pass --at {own}",
+                plan.place
+            )?;
+        }
+    }
     let Some(count) = args.keep else { return Ok(()) };
     let pruning = prune::run(&written.repository, written.cluster, &written.entry, count.get());
     for entry in unless_stopped(&stop, pruning).await.context("cannot remove old backups")? {

@@ -31,6 +31,9 @@ pub struct Manifest {
     /// Why it has none, although its policy should.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_past_reason: Option<String>,
+    /// Counts the backups with `--as-of`; see `rescue`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempt: Option<u64>,
 }
 
 impl Manifest {

@@ -11,7 +11,7 @@
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
 //! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier ·
 //! `clusters` tells apart the backups of several clusters · `chunks` asks for those that an existing table lacks ·
-//! `stale` finds the finished rows of aggregates that are out of date.
+//! `stale` finds the finished rows of aggregates that are out of date · `rescue` orders the backups with `--as-of`.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
@@ -32,6 +32,7 @@ mod moment;
 mod past;
 mod prune;
 mod repository;
+mod rescue;
 mod restore;
 mod scheduled;
 mod scratch;
@@ -43,6 +44,7 @@ mod verify;
 mod write;
 
 pub use command::run as write;
+pub(crate) use manifest::instant;
 pub use restore::run as restore;
 pub use scheduled::Scheduled;
 

@@ -3,6 +3,7 @@
 use super::layer::Damaged;
 use super::manifest::{Entry, Manifest, shown};
 use super::repository::Repository;
+use super::rescue::last_attempt;
 use anyhow::{Context, bail};
 use catalog::temporary::is_temporary;
 use catalog::{CatalogState, Period};
@@ -33,13 +34,21 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// The moment itself if a backup covers it, or else the last backup before it. `None` asks for the newest backup.
+    /// The moment itself if a backup covers it, or else the last backup before it. `None` asks for the newest backup, or the last attempt.
     pub async fn find(
         repository: &Repository,
         entries: &[Entry],
         place: &str,
         at_us: Option<i64>,
     ) -> anyhow::Result<Moment> {
+        let attempt = if at_us.is_none() { last_attempt(repository, entries).await? } else { None };
+        let (entries, newer) = entries.split_at(attempt.map_or(entries.len(), |(_, position)| position + 1));
+        if let Some(newest) = newer.last() {
+            writeln!(
+                std::io::stderr(),
+                "warning: restoring the last backup that was made with --as-of. For the latest moment, pass --at {newest}"
+            )?;
+        }
         let limit_us = at_us.unwrap_or(i64::MAX);
         // After a clock was wrong, the time that `--list` shows is the only way to name a backup from then.
         let named = entries.iter().rposition(|entry| entry.time_us == limit_us);

@@ -50,6 +50,7 @@ impl Scheduled {
         let is_there = self.root.contains("://") || block_in_place(|| Path::new(&self.root).is_dir());
         anyhow::ensure!(is_there, "the leader has no folder {}, which --backup-to names", self.root);
         let plan = Plan {
+            is_attempt: false,
             place: format!("{}/{}", self.root.trim_end_matches('/'), policy.name),
             key: self.key.clone().filter(|_| policy.encrypted),
             base: Some(Reading::Daily),

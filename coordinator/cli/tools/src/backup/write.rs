@@ -8,6 +8,7 @@ use super::layer::LayerWriter;
 use super::manifest::{Entry, Manifest};
 use super::past::Past;
 use super::repository::Repository;
+use super::rescue::last_attempt;
 use super::source::{SnapshotReader, code_of};
 use anyhow::{Context, anyhow, ensure};
 use catalog::{BackupId, Period};
@@ -37,6 +38,8 @@ pub struct Plan {
     /// `None`: it builds on no earlier backup.
     pub base: Option<Reading>,
     pub skip_unavailable: bool,
+    /// It was asked for with `--as-of`.
+    pub is_attempt: bool,
     /// With the hold of a policy, it includes the past since the backup that it builds on.
     pub hold: Option<String>,
 }
@@ -124,6 +127,10 @@ impl Writer {
         };
         if base.is_none() {
             repository.check_key(&entries).await?;
+        }
+        if plan.is_attempt {
+            self.manifest.attempt =
+                Some(last_attempt(&repository, &entries).await?.map_or(1, |(number, _)| number + 1));
         }
         let mut dropped = Vec::new();
         if let Some(base) = &mut base {

@@ -9,6 +9,7 @@ use crate::terminal::tell;
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::ValueEnum;
 use std::path::PathBuf;
+use syntax::literal;
 
 pub const HELP: &str = r"\d                        lists tables, views and sequences
 \d NAME                   describes a table or a view
@@ -23,6 +24,8 @@ pub const HELP: &str = r"\d                        lists tables, views and seque
 \conninfo                 shows the connection
 \copy TABLE FROM 'FILE'   loads a file of this machine; COPY's options may follow
 \copy (QUERY) TO 'FILE'   writes the rows of a query or a table to such a file
+\commits TABLE            lists the latest commits that added rows, and the latest that removed or updated any
+\revert TABLE LSN         undoes what one of these commits did to the table
 \x [on|off]               prints each column on a line of its own
 \format table|csv|json    chooses how rows are printed
 \timing [on|off]          shows how long each statement takes
@@ -56,6 +59,14 @@ impl Shell {
                     if matches!(database.as_str(), "" | "-") { self.connection.database.clone() } else { database };
                 self.connect(self.login.switched(&database, role.as_deref())?).await?;
             }
+            ("commits", "") => bail!("write \\commits TABLE"),
+            ("commits", table) => self.look_up(&describe::commits(table)).await?,
+            ("revert", rest) => {
+                let (table, position) = rest.rsplit_once([' ', '\t']).context("write \\revert TABLE LSN")?;
+                let call =
+                    format!("CALL seriatim.revert({}, {})", literal(table.trim()), literal(&argument(position)?.0));
+                self.execute(&call, Transfer::Standard).await?;
+            }
             ("copy", rest) => self.copy(rest).await?,
             ("d", relation) if !relation.is_empty() && !relation.contains('*') => {
                 let lookups = self.connection.begin_lookups().await?;
@@ -65,12 +76,16 @@ impl Shell {
             (name, pattern) => {
                 let sql = describe::list(name, pattern)
                     .with_context(|| format!("there is no command \\{name}; \\? lists them"))?;
-                let lookups = self.connection.begin_lookups().await?;
-                let shown = self.execute(&sql, Transfer::Standard).await;
-                self.connection.end_lookups(lookups, shown).await?;
+                self.look_up(&sql).await?;
             }
         }
         Ok(())
+    }
+
+    async fn look_up(&mut self, sql: &str) -> anyhow::Result<()> {
+        let lookups = self.connection.begin_lookups().await?;
+        let shown = self.execute(sql, Transfer::Standard).await;
+        self.connection.end_lookups(lookups, shown).await
     }
 
     fn switch(&self, what: &str, before: bool, value: &str) -> anyhow::Result<bool> {

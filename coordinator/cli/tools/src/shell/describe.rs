@@ -57,6 +57,16 @@ const COLUMNS: &str = r#"SELECT a.attname AS "Column", pg_catalog.format_type(a.
     FROM pg_catalog.pg_attribute a LEFT JOIN pg_catalog.pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
     WHERE a.attrelid = $oid AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum"#;
 
+/// Commits that only add rows are counted apart, or steady ingest would hide a `DELETE` within seconds.
+pub fn commits(table: &str) -> String {
+    format!(
+        "SELECT lsn, time, added, removed
+         FROM (SELECT *, pg_catalog.row_number() OVER (PARTITION BY removed > 0 ORDER BY lsn DESC) AS n FROM seriatim.commits({})) c
+         WHERE n <= 20 ORDER BY lsn DESC",
+        literal(table)
+    )
+}
+
 impl Shell {
     pub(super) async fn describe(&mut self, name: &str) -> anyhow::Result<()> {
         let found =

@@ -1,18 +1,15 @@
 //! `seriatim status`: asks the leader for the cluster's status, judges it, and prints it.
 //!
 //! It logs in like any client and calls `seriatim_status()`. While nobody leads, the servers' refusals say which members they
-//! miss. `problems` judges a status, and `text` prints it for people.
+//! miss. `cluster::status` judges a status, and `text` prints it for people.
 
-mod problems;
 mod text;
 
 use crate::client::Login;
 use anyhow::Context;
-use cluster::status::ClusterStatus;
+use cluster::status::{ClusterStatus, Health, Problem, Report};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use problems::{Health, Problem};
-use serde::Serialize;
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -21,6 +18,7 @@ use tokio_postgres::error::SqlState;
 
 /// A server holds a client for 5 seconds before it says that nobody leads.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const QUERY: &str = "SELECT pg_catalog.seriatim_status()::pg_catalog.text";
 
 #[derive(clap::Args)]
 pub struct Status {
@@ -36,23 +34,12 @@ pub struct Status {
     pub login: Login,
 }
 
-#[derive(Serialize)]
-struct Report {
-    health: Health,
-    problems: Vec<Problem>,
-    /// `None` if no leader has answered.
-    #[serde(flatten)]
-    status: Option<ClusterStatus>,
-}
-
 /// The exit code is that of a Nagios plugin: 0 healthy, 1 warning, 2 critical, 3 unknown.
 pub async fn run(args: Status) -> ExitCode {
-    let (mut problems, status) = match ask_all(&args.login).await {
-        Ok(status) => (problems::of(&status, args.backup_age_max), Some(status)),
-        Err(problems) => (problems, None),
+    let report = match ask_all(&args.login).await {
+        Ok(status) => Report::of(status, args.backup_age_max),
+        Err(problems) => Report::new(problems, None),
     };
-    problems.sort_by_key(|problem| problem.severity);
-    let report = Report { health: problems.first().map_or(Health::Healthy, |worst| worst.severity), problems, status };
     let text = match args.json {
         true => serde_json::to_string_pretty(&report).expect("all its keys are strings"),
         false => text::of(&report),
@@ -92,7 +79,7 @@ async fn ask((address, login): &(String, Login)) -> anyhow::Result<ClusterStatus
 }
 
 pub(crate) async fn fetch(client: &Client) -> anyhow::Result<ClusterStatus> {
-    let row = client.query_one("SELECT pg_catalog.seriatim_status()::pg_catalog.text", &[]).await?;
+    let row = client.query_one(QUERY, &[]).await?;
     serde_json::from_str::<ClusterStatus>(row.try_get::<_, &str>(0)?).context("the server's status cannot be read")
 }
 

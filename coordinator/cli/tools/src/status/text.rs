@@ -1,10 +1,7 @@
 //! A status as people read it: the verdict, the problems, and then the figures.
 
-use super::Report;
-use super::problems::Health;
 use chrono::{DateTime, SecondsFormat};
-use cluster::status::{ClusterStatus, NodeReport, PolicyReport};
-use std::time::Duration;
+use cluster::status::{ClusterStatus, Health, NodeReport, PolicyReport, Report, age, bytes};
 
 pub(super) fn of(report: &Report) -> String {
     let mut lines = vec![format!("Status: {}", word(report.health))];
@@ -173,16 +170,4 @@ fn aligned<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> Vec<String> {
 
 fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
-}
-
-pub(super) fn age(seconds: f64) -> String {
-    humantime::format_duration(Duration::from_secs(seconds as u64)).to_string()
-}
-
-pub(super) fn bytes(count: u64) -> String {
-    let mut units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
-    match units.find(|(bits, _): &(u32, &str)| count >> *bits > 0) {
-        Some((bits, unit)) => format!("{:.1} {unit}", count as f64 / (1_u64 << bits) as f64),
-        None => format!("{count} B"),
-    }
 }

@@ -351,7 +351,7 @@ impl CatalogState {
         }
     }
 
-    pub(crate) fn conversions_count(&self, table: TableId, column: ColumnId) -> u64 {
+    pub fn conversions_count(&self, table: TableId, column: ColumnId) -> u64 {
         self.conversions.get(&table).and_then(|counts| counts.get(&column)).copied().unwrap_or(0)
     }
 

@@ -1,15 +1,20 @@
-//! The state of the cluster for operators. `seriatim status` and the metrics both show a [`ClusterStatus`].
+//! The state of the cluster for operators. `seriatim status`, the console and the metrics all show a [`ClusterStatus`].
 //!
 //! It is made of what the coordinator knows already. Nobody is asked, so there is an answer while a disk or a node hangs.
 //! `roster` has the members of the group, which a follower knows too. `gauges` gives the figures to Prometheus.
+//! `problems` says what needs an operator, with times and sizes in `units`.
 //!
 //! The JSON form is read by users' scripts: a field may be added, but not renamed.
 
 mod gauges;
+mod problems;
 mod roster;
+mod units;
 
 pub use gauges::gauges;
+pub use problems::{Health, Problem, Report};
 pub use roster::{MemberReport, Roster};
+pub use units::{age, bytes};
 
 use crate::slots::ListedSlot;
 use crate::tier::TierStatus;

@@ -83,6 +83,7 @@ impl Cluster {
     }
 
     /// The snapshot and the catalog of an earlier time. Their rows stay for as long as `reader` is held.
+    /// `i64::MIN` stands for the start of the history.
     ///
     /// # Errors
     /// 22023 for the future, 72000 for a time before the history.

@@ -3,15 +3,18 @@
 use super::policies::new_job;
 use crate::arguments::Arguments;
 use crate::host::{Host, wait};
-use alerting::{Group, Kind, Language, Rule};
+use alerting::{Group, Kind, Language, Rule, VALUE_COLUMN};
 use catalog::{Action, CatalogChange, Job, RuleDef, RuleGroup, Span};
 use cluster::locks::Mode;
 use ddl::errors::{invalid_value, no_privilege, undefined_object};
 use functions::options::QueryMemory;
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TableId};
+use service::Notice;
 use std::sync::Arc;
+use syntax::Parsed;
 use syntax::ast::Statement;
+use types::PgType;
 
 const NAME_BYTES_MAX: usize = 255;
 /// These limits are for one database. Every server keeps the catalog in memory, and each group is a task of the leader.
@@ -31,11 +34,11 @@ pub fn load(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let file = file_name(args)?;
     let text = args.text("yaml").ok_or_else(|| invalid_value("yaml cannot be NULL"))?;
     let groups = QueryMemory::default().allowance().run(|| alerting::parse_file(text))??;
-    for group in groups.iter().filter(|group| group.language == Language::Sql) {
-        group.rules.iter().try_for_each(check_query)?;
+    let (mut formers, count) = (own_jobs(host, file)?, groups.len());
+    for rule in groups.iter().filter(|group| group.language == Language::Sql).flat_map(|group| &group.rules) {
+        check_sql_rule(host, file, rule, &formers)?;
     }
 
-    let (mut formers, count) = (own_jobs(host, file)?, groups.len());
     for (position, group) in (1..).zip(groups) {
         let is_same = |job: &Arc<Job>| job.rules().is_some_and(|former| former.name == group.name);
         let former = formers.iter().position(is_same).map(|at| formers.swap_remove(at));
@@ -106,18 +109,49 @@ fn file_name(args: &Arguments) -> Result<&str> {
     args.text("name").filter(is_valid).ok_or_else(invalid)
 }
 
-/// Only the syntax is checked, because agents create their tables later.
-fn check_query(rule: &Rule) -> Result<()> {
-    let at_line = |error: Error| Error {
-        message: format!("line {}: {}", rule.line, error.message),
-        position: None,
-        ..error.without_location()
-    };
-    let parsed = syntax::parse(&rule.expr).map_err(at_line)?;
-    match &parsed[..] {
-        [one] if matches!(one.statement, Statement::Select(_)) && !binder::writes_in_with(&one.statement) => Ok(()),
-        _ => Err(at_line(invalid_value("the expression of a SQL rule must be one query that only reads"))),
+/// Agents create their tables later, and grants follow. So a missing table or privilege only gets a warning, unless the rule
+/// would replace one that works.
+fn check_sql_rule(host: &mut Host<'_>, file: &str, rule: &Rule, formers: &[Arc<Job>]) -> Result<()> {
+    let Err(error) = check_query(host, &rule.expr) else { return Ok(()) };
+    let message = format!("line {}: {}", rule.line, error.message);
+    let error = Error { message, position: None, ..error.without_location() };
+    if ![SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME, SqlState::INSUFFICIENT_PRIVILEGE]
+        .contains(&error.code)
+    {
+        return Err(error);
     }
+    let groups = formers.iter().filter_map(|job| job.rules()).filter(|group| group.is_sql);
+    let namesakes = groups.flat_map(|group| group.rules.iter()).filter(|former| former.name == rule.name);
+    let queries = namesakes.map(|former| former.expr.as_str()).collect::<Vec<_>>();
+    if !queries.contains(&rule.expr.as_str()) && queries.iter().any(|query| check_query(host, query).is_ok()) {
+        return Err(error.detail(format!("It would replace the rule {}, which works.", rule.name)));
+    }
+    host.notice(Notice::warning(error.code, format!("rule {} of {file} cannot run yet: {}", rule.name, error.message)));
+    Ok(())
+}
+
+/// Binds the query as the evaluator will, and runs nothing.
+fn check_query(host: &mut Host<'_>, text: &str) -> Result<()> {
+    let parsed = syntax::parse(text)?;
+    let query = match &parsed[..] {
+        [Parsed { statement: statement @ Statement::Select(query), .. }] if !binder::writes_in_with(statement) => query,
+        _ => return Err(invalid_value("the expression of a SQL rule must be one query that only reads")),
+    };
+    let bound = wait(host.session.bind_as_after_login(query, &[Some(PgType::Timestamptz)]))?;
+    if bound.parameters.len() > 1 {
+        return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "the only parameter of a SQL rule is $1"));
+    }
+    let columns = &bound.query.columns;
+    if let Some(value) = columns.iter().find(|column| column.name == VALUE_COLUMN)
+        && matches!(
+            value.ty.unlimited(),
+            PgType::Bool | PgType::Interval | PgType::Date | PgType::Timestamp | PgType::Timestamptz
+        )
+    {
+        let text = format!("column \"{VALUE_COLUMN}\" must be a number, but is of type {}", value.ty);
+        return Err(Error::new(SqlState::DATATYPE_MISMATCH, text));
+    }
+    alerting::check_columns(&columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>())
 }
 
 /// The jobs of a file, once other transactions that load or remove rules in this database have ended.

@@ -94,7 +94,8 @@ fn status(catalogs: &Catalogs) -> Result<Value> {
             .hint("Use a superuser or a member of pg_monitor."));
     }
     let status = system.cluster().map(|cluster| wait(cluster.status(Some(system.backend_pid())))).transpose()?;
-    serde_json::to_string(&status).map(Value::text).map_err(|error| Error::internal(error.to_string()))
+    let report = status.map(|status| cluster::status::Report::of(status, None));
+    serde_json::to_string(&report).map(Value::text).map_err(|error| Error::internal(error.to_string()))
 }
 
 /// Transactions have no xid, but audit tables and queues group their rows by it. This is the transaction's start in microseconds since

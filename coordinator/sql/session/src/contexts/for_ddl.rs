@@ -5,8 +5,9 @@ use crate::commands::session_functions::send_signal;
 use crate::query;
 use crate::routines::statement::rows_of_any;
 use crate::session::Session;
-use crate::state::{SharedTransaction, temporary};
+use crate::state::{SharedTransaction, temporary, variables_after_login};
 use crate::statements::restore_chunks;
+use crate::statements::undo;
 use crate::statements::upgrade::complete_upgrade;
 use binder::{BoundQuery, Environment, Variables};
 use catalog::CatalogChange;
@@ -144,6 +145,26 @@ impl Context for Session {
         })
     }
 
+    fn bind_as_after_login<'a>(
+        &'a mut self,
+        select: &'a SelectStmt,
+        parameters: &'a [Option<PgType>],
+    ) -> BoxFuture<'a, Result<BoundQuery>> {
+        Box::pin(async move {
+            let catalog = self.txn.catalog().await;
+            let fresh = variables_after_login(&self.txn, &catalog)?;
+            let own = std::mem::replace(&mut self.txn.variables, fresh);
+            let made = query::context(self, &Vec::new()).await;
+            let fresh = std::mem::replace(&mut self.txn.variables, own);
+            let (context, relations) = made?;
+            let bound = self.server.engine.bind(&context, |environment| {
+                binder::bind_query(select, parameters, &environment.seeing(binder::Visibility::All))
+            })?;
+            relations.check_accessible(fresh.current_user())?;
+            Ok(bound)
+        })
+    }
+
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>> {
         Box::pin(query::rows_of_bindable(self, query, &[]))
     }
@@ -268,6 +289,7 @@ impl Context for Session {
                 Upkeep::ImportBuckets(import) => Box::pin(ddl::import_buckets(self, import)).await,
                 Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
                 Upkeep::UndoDrops(undo) => Box::pin(restore_chunks::undo_drops(self, undo)).await,
+                Upkeep::Revert(table, position) => Box::pin(undo::revert(self, table, position)).await,
                 Upkeep::CheckConfig { owner, check, config } => {
                     self.check_config(&owner, &check, config.as_deref()).await
                 }

@@ -7,6 +7,7 @@ use crate::scope::host::{StatementHost, answer_of, argument_rows};
 use crate::scope::relations::StatementRelations;
 use crate::session::Session;
 use crate::state::Reading;
+use crate::statements::undo;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
@@ -95,12 +96,15 @@ fn answer<'a>(
 ) -> BoxFuture<'a, Result<Answer>> {
     Box::pin(async move {
         let function = match call.callee {
-            Callee::Builtin(function) if function.implementation != "crosstab" => function,
+            Callee::Builtin(function) if !matches!(function.implementation, "crosstab" | undo::COMMITS) => function,
             runs_sql => {
                 let outer = std::mem::replace(&mut session.nesting.reading, Reading::AsOf(host.own));
                 let answer = match runs_sql {
                     Callee::Routine(oid) => with_large_stack_async(Box::pin(routine(session, oid, &call, known))).await,
                     Callee::Commit => host.commits.answer(&call),
+                    Callee::Builtin(function) if function.implementation == undo::COMMITS => {
+                        with_large_stack_async(Box::pin(undo::commits(session, &call))).await
+                    }
                     Callee::Builtin(_) => {
                         with_large_stack_async(Box::pin(routines::crosstab(session, &call, &host.catalogs))).await
                     }

@@ -6,7 +6,8 @@
 //!   rewrite adds them again. Whatever else alters rows without writing them is refused.
 //! - A role sees no more than it could read `AS OF` each moment in between.
 
-use super::past::{Present, check_rows_unchanged, former_conditions, instant, same_inputs, update_type, visible_part};
+use super::commits::Since;
+use super::past::{Present, check_rows_unchanged, former_conditions, same_inputs, update_type, visible_part};
 use super::relations::StatementRelations;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogChange, CatalogState, ChunkKey, PartitionChange, Period, Relation as Found};
@@ -21,6 +22,8 @@ use tree::{Reader, RelationName};
 /// What the commits of a period have done to the chunks of a table and its partitions.
 struct Replay<'a> {
     table: &'a TableDef,
+    /// The snapshot with which it began.
+    after: CommitSeq,
     /// After the commits so far.
     catalog: CatalogState,
     dropped: Vec<(Arc<ChunkDef>, CommitSeq)>,
@@ -57,11 +60,19 @@ impl Present {
             Ok(())
         };
         check_access(today)?;
-        let (reader, time_us) = (self.reader()?, instant(since, times.now_us, &times)?.unwrap_or(times.now_us));
-        let period = relations.host.commits.since(time_us, &self.cluster, &reader)?;
+        let (reader, since) = (self.reader()?, Since::parse(since, &times)?);
+        let period_since = |since| relations.host.commits.since(since, &self.cluster, &reader);
+        // A table that is younger than the history has lost none of its changes.
+        let is_whole = |all: &Arc<Period>| all.catalog_at(all.after).is_ok_and(|it| it.table_by_id(table.id).is_none());
+        let period = match period_since(since) {
+            Err(error) if error.code == SqlState::SNAPSHOT_TOO_OLD => {
+                period_since(Since::Start).ok().filter(is_whole).ok_or(error)?
+            }
+            period => period?,
+        };
         // The chunks that policies read, with the first snapshot at which they applied to any rows.
         let mut inputs = None;
-        let replay = Replay::of(table, &period, |then| {
+        let replay = Replay::of(table, &period, since, |then| {
             check_access(then)?;
             let Some(def) = then.table_by_id(table.id).filter(|_| name.reader() != Reader::System) else {
                 return Ok(());
@@ -78,7 +89,7 @@ impl Present {
         }
         replay.check_columns(today)?;
 
-        let mut window = ScanWindow::after(period.after);
+        let mut window = ScanWindow::after(replay.after);
         let kept = replay.catalog.chunks_in(table.id).map(|chunk| today.chunk(ChunkKey::of(chunk)).unwrap_or(chunk));
         let (mut chunks, newest) = (kept.cloned().collect::<Vec<_>>(), self.cluster.catalog());
         for (chunk, seq) in &replay.dropped {
@@ -96,13 +107,17 @@ impl Present {
 }
 
 impl<'a> Replay<'a> {
-    /// `check_access` is given each catalog in which the table may have rows.
+    /// `check_access` is given each catalog in which the table may have rows. [`Since::Start`] begins after the last commit that
+    /// would be refused.
     fn of(
         table: &'a TableDef,
         period: &Period,
+        since: Since,
         mut check_access: impl FnMut(&CatalogState) -> Result<()>,
     ) -> Result<Replay<'a>> {
-        let mut replay = Replay { table, catalog: period.catalog_at(period.after)?, dropped: Vec::new() };
+        let begin =
+            |after| period.catalog_at(after).map(|catalog| Replay { table, after, catalog, dropped: Vec::new() });
+        let mut replay = begin(period.after)?;
         let mut commits = period.commits();
         loop {
             interrupt::check()?;
@@ -110,7 +125,12 @@ impl<'a> Replay<'a> {
                 check_access(&replay.catalog)?;
             }
             let Some((seq, changes)) = commits.next() else { return Ok(replay) };
-            replay.apply(*seq, changes)?;
+            match replay.apply(*seq, changes) {
+                Err(error) if since == Since::Start && error.code == SqlState::FEATURE_NOT_SUPPORTED => {
+                    replay = begin(*seq)?
+                }
+                applied => applied?,
+            }
         }
     }
 

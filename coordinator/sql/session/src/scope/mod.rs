@@ -7,7 +7,7 @@
 
 mod changes;
 mod chunks;
-mod commits;
+pub mod commits;
 pub mod host;
 mod locked;
 mod lookups;

@@ -74,6 +74,17 @@ pub fn log_in(
     Ok((client, TransactionState::new(server, cluster, startup, variables)))
 }
 
+/// The settings with which a new session of the current role would start.
+///
+/// # Errors
+/// The role or the database is gone, or has a setting that forbids a login.
+pub fn variables_after_login(txn: &TransactionState, catalog: &CatalogState) -> Result<Variables> {
+    let (user, database) = (txn.current_user().to_owned(), txn.database.clone());
+    let startup = Startup { user, database, options: BTreeMap::new(), origin: Default::default(), pid: txn.pid };
+    let (role, database) = (catalog.role(&startup.user)?, catalog.database(&startup.database)?);
+    Ok(first_variables(&txn.server.options, catalog, role, database, &startup)?.0)
+}
+
 /// Whether there is room for one more client of a role that is no superuser.
 ///
 /// # Errors

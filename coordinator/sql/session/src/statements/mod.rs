@@ -14,4 +14,5 @@ pub mod plan;
 pub mod prepared;
 pub mod restore_chunks;
 mod schema_elements;
+pub mod undo;
 pub mod upgrade;

@@ -113,6 +113,10 @@ impl Binder<'_> {
     /// A name in a schema without built-in functions stays whole, so that no signature has it.
     pub(crate) fn function_name(&self, name: &ast::QualifiedName) -> Result<String> {
         Ok(match self.qualified(name.parts())? {
+            // These leave their common names to users' functions.
+            (Some(schema), name) if !tree::signatures::functions(&format!("{schema}.{name}")).is_empty() => {
+                format!("{schema}.{name}")
+            }
             // pgcrypto has its own copy of `gen_random_uuid`.
             (Some(schema), name)
                 if (tree::signatures::is_of_extension(&name) || name == "gen_random_uuid")

@@ -166,6 +166,10 @@ impl Binder<'_> {
     ) -> Result<Option<Choice>> {
         let (schema, name) = self.object_name(written, |schema, name| self.environment.routines(schema, name))?;
         let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
+        // Whoever may create a schema of that name must not take the place of `seriatim.revert`.
+        if has_builtins && schema.as_ref().is_some_and(|schema| is_administrative(&format!("{schema}.{name}"))) {
+            return Ok(None);
+        }
         let mut found = match self.environment.routines(schema.as_deref(), &name) {
             Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
             found => found?,

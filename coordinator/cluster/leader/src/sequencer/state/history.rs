@@ -47,6 +47,8 @@ const RECORDED_MAX: usize = 64;
 const PERIOD_MOMENTS_MAX: usize = 1 << 14;
 /// A time that differs by more from what the monotonic clock leads to expect has jumped.
 const JUMP_MIN_US: i64 = 2_000_000;
+/// Whoever reads all of the history leaves out the part that expires within this time.
+const START_MARGIN_US: i64 = 5_000_000;
 
 pub(crate) struct History {
     wanted_us: i64,
@@ -409,12 +411,20 @@ impl History {
         }
     }
 
-    /// `None`: now.
+    /// The earliest time that can still be read when a statement, a moment later, asks what has happened since.
+    fn start_us(&self, rewound: CommitSeq) -> i64 {
+        let first = self.moments.partition_point(|(_, seq)| *seq < self.readable_from.max(rewound));
+        let lasting_us = self.noted.0 - self.length_us + START_MARGIN_US.min(self.length_us / 10);
+        self.moments.get(first).map_or(lasting_us, |(time_us, _)| lasting_us.max(*time_us))
+    }
+
+    /// `None` is now, and `i64::MIN` the start of the history.
     ///
     /// # Errors
     /// 72000 for a time before the history, and 55000 while it is not known what was committed by then.
     pub(crate) fn moment(&self, mirror: &Mirror, time_us: Option<i64>) -> Result<Moment> {
         let now_us = mirror.clock.now_us();
+        let time_us = time_us.map(|us| if us == i64::MIN { self.start_us(mirror.catalog().rewound()) } else { us });
         let snapshot = match time_us {
             None => mirror.sequence.read(),
             Some(time_us) => {

@@ -3,6 +3,7 @@
 
 use super::run::{Report, Run, lock};
 use crate::query;
+use crate::scope::commits::Since;
 use crate::session::Session;
 use binder::BoundQuery;
 use catalog::{CatalogChange, CatalogState, ChunkRestore, Period};
@@ -10,7 +11,7 @@ use ddl::UndoDrops;
 use definitions::{ChunkDef, TableChunks, TableDef};
 use futures::TryStreamExt;
 use planner::Relation;
-use proto::{CommitSeq, Result, SqlState, TableId};
+use proto::{CommitSeq, Lsn, Result, SqlState, TableId, TimeRanges};
 use resources::interrupt;
 use service::{Notice, RowStream};
 use std::sync::Arc;
@@ -26,20 +27,40 @@ struct Dropped {
 /// # Errors
 /// `72000` for a time before the history; those of `ChunkRestore`, and of an INSERT.
 pub async fn undo_drops(session: &mut Session, undo: UndoDrops) -> Result<()> {
-    let cluster = Arc::clone(&session.txn.cluster);
     let today = lock(session, undo.table).await?;
-    let mut plan = ChunkRestore::new(Arc::clone(&today), undo.table, undo.window)?;
+    let plan = ChunkRestore::new(Arc::clone(&today), undo.table, undo.window)?;
+    restore(session, &today, plan, Since::Time(undo.since_us), undo.publish).await.map(drop)
+}
+
+/// As [`undo_drops`], for the commit at this position alone. Returns the number of rows.
+pub async fn undo_drops_of(session: &mut Session, table: TableId, position: Lsn) -> Result<u64> {
+    let today = lock(session, table).await?;
+    let plan = ChunkRestore::new(Arc::clone(&today), table, TimeRanges::between(i64::MIN, i64::MAX))?;
+    restore(session, &today, plan, Since::Position(position), None).await
+}
+
+async fn restore(
+    session: &mut Session,
+    today: &CatalogState,
+    mut plan: ChunkRestore,
+    since: Since,
+    publish: Option<bool>,
+) -> Result<u64> {
     // It keeps the past readable until the function returns.
     let reader = Arc::clone(session.txn.handle().lock().await.snapshot());
-    let after = cluster.past(undo.since_us, &reader)?.0.min(reader.seq());
+    let period = since.period(&session.txn.cluster, &reader)?;
+    let mut all = drops(&period, &mut plan)?;
+    if let Since::Position(position) = since {
+        all.retain(|dropped| period.positions.commit(CommitSeq(dropped.snapshot.0 + 1)) == position);
+    }
     let mut snapshots = Vec::new();
-    for dropped in drops(&cluster.period(after, reader.seq())?, &mut plan)?.into_iter().rev() {
+    for dropped in all.into_iter().rev() {
         if plan.add_step(dropped.then, &dropped.chunks)? {
             snapshots.push(dropped.snapshot);
         }
     }
 
-    let mut run = Run::new(&today, plan, undo.publish)?;
+    let mut run = Run::new(today, plan, publish)?;
     for (step, snapshot) in snapshots.into_iter().enumerate() {
         Box::pin(run.begin_step(session, step)).await?;
         for (table, chunks) in run.plan.steps[step].sources() {
@@ -49,12 +70,13 @@ pub async fn undo_drops(session: &mut Session, undo: UndoDrops) -> Result<()> {
             }
         }
     }
+    let rows_count = run.rows_count;
     let Report { notes, summary } = Box::pin(run.finish(session)).await?;
     for note in notes {
         session.client.notice(&session.txn, Notice::warning(SqlState::WARNING, note));
     }
     session.client.notice(&session.txn, Notice::notice(format!("restored {summary}")));
-    Ok(())
+    Ok(rows_count)
 }
 
 /// The oldest first. A chunk that has been put back since is only counted in the plan, because its successor has its rows.

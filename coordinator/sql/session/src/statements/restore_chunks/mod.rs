@@ -12,4 +12,4 @@ mod from_history;
 mod run;
 
 pub use from_backup::Upload;
-pub use from_history::undo_drops;
+pub use from_history::{undo_drops, undo_drops_of};

@@ -21,7 +21,7 @@ pub(super) struct Run {
     step: usize,
     /// The table had rows at its times when it began.
     may_conflict: bool,
-    rows_count: u64,
+    pub rows_count: u64,
     /// The number of rows that were left out because their keys are taken.
     conflicts_count: u64,
 }

@@ -1,7 +1,6 @@
 //! What in a status needs an operator, and what to do about it. The alert rules in `docs/examples` have the same limits.
 
-use super::text::{age, bytes};
-use cluster::status::ClusterStatus;
+use super::{ClusterStatus, FailingAlertmanager, FailingRule, PausedJob, age, bytes};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +17,7 @@ const SLOT_LAG_SECONDS_MAX: f64 = 3600.0;
 /// From the worst to the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Health {
+pub enum Health {
     /// Statements fail, are about to fail, or may give wrong answers.
     Critical,
     /// No server has answered.
@@ -27,17 +26,50 @@ pub(super) enum Health {
     Healthy,
 }
 
+/// Its texts contain names that users chose, which may have control characters.
 #[derive(Debug, Serialize)]
-pub(super) struct Problem {
+pub struct Problem {
     pub severity: Health,
     pub message: String,
     pub remedy: String,
 }
 
+/// A status with its problems, as `seriatim status` prints it and `seriatim_status()` returns it.
+#[derive(Serialize)]
+pub struct Report {
+    pub health: Health,
+    /// The worst come first.
+    pub problems: Vec<Problem>,
+    /// `None` if no leader has answered.
+    #[serde(flatten)]
+    pub status: Option<ClusterStatus>,
+}
+
+impl Report {
+    pub fn new(mut problems: Vec<Problem>, status: Option<ClusterStatus>) -> Report {
+        problems.sort_by_key(|problem| problem.severity);
+        Report { health: problems.first().map_or(Health::Healthy, |worst| worst.severity), problems, status }
+    }
+
+    pub fn of(status: ClusterStatus, backup_age_max: Option<Duration>) -> Report {
+        Report::new(of(&status, backup_age_max), Some(status))
+    }
+}
+
+impl FailingAlertmanager {
+    pub fn problem(&self) -> Problem {
+        Problem {
+            severity: Health::Warning,
+            message: format!("the Alertmanager at {} has not taken alerts: {}", self.address, self.error),
+            remedy: "Check it and --alertmanager-url, and see the leader's log.".to_owned(),
+        }
+    }
+}
+
 #[derive(Default)]
 struct Problems(Vec<Problem>);
 
-pub(super) fn of(status: &ClusterStatus, backup_age_max: Option<Duration>) -> Vec<Problem> {
+fn of(status: &ClusterStatus, backup_age_max: Option<Duration>) -> Vec<Problem> {
     let mut problems = Problems::default();
     problems.check_members(status);
     problems.check_nodes(status);
@@ -175,9 +207,7 @@ impl Problems {
 
     fn check_rules(&mut self, status: &ClusterStatus) {
         let rules = &status.rules;
-        for rule in &rules.failing {
-            let [name, file, database] =
-                [&rule.name, &rule.file, &rule.database].map(|text| crate::terminal::escaped(text));
+        for FailingRule { name, file, database, .. } in &rules.failing {
             let remedy = format!("`seriatim rules list` shows its error in database {database}.");
             self.warn(format!("rule {name} of {file} fails"), &remedy);
         }
@@ -185,10 +215,7 @@ impl Problems {
             let remedy = "Run `seriatim rules list` in each database.";
             self.warn(format!("{} rules fail in all", rules.failing_count), remedy);
         }
-        for one in &rules.failing_alertmanagers {
-            let message = format!("the Alertmanager at {} has not taken alerts: {}", one.address, one.error);
-            self.warn(message, "Check it and --alertmanager-url, and see the leader's log.");
-        }
+        self.0.extend(rules.failing_alertmanagers.iter().map(FailingAlertmanager::problem));
     }
 
     fn check_work(&mut self, status: &ClusterStatus, backup_age_max: Option<Duration>) {
@@ -204,21 +231,14 @@ impl Problems {
         for job in &status.failing_jobs {
             let place = job.database.as_ref().map(|name| format!(" in database {name}")).unwrap_or_default();
             let remedy = format!("See timescaledb_information.job_errors{place}.");
-            let purpose = job
-                .purpose
-                .as_ref()
-                .map(|purpose| format!(" ({})", crate::terminal::escaped(purpose)))
-                .unwrap_or_default();
+            let purpose = job.purpose.as_ref().map(|purpose| format!(" ({purpose})")).unwrap_or_default();
             self.warn(format!("the last run of job {} failed{purpose}", job.id), &remedy);
         }
-        for job in &status.paused_jobs {
-            let [database, purpose, cause] =
-                [&job.database, &job.purpose, &job.paused_by].map(|text| crate::terminal::escaped(text));
-            let id = job.id;
+        for PausedJob { id, database, purpose, paused_by } in &status.paused_jobs {
             let remedy = format!(
                 "In database {database}, alter_job({id}, scheduled => true) resumes it, and scheduled => false ends this reminder."
             );
-            self.warn(format!("job {id} ({purpose}) was paused by {cause}"), &remedy);
+            self.warn(format!("job {id} ({purpose}) was paused by {paused_by}"), &remedy);
         }
         let remedy = "Run `seriatim backup`, and check what should have run it.";
         match (backup_age_max, status.backup_age_seconds) {
@@ -267,7 +287,7 @@ impl Problems {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cluster::status::{MemberReport, NodeReport, OldestTransaction};
+    use crate::status::{MemberReport, NodeReport, OldestTransaction};
 
     fn severities(change: impl FnOnce(&mut ClusterStatus)) -> Vec<Health> {
         let version = Some("1".to_owned());
@@ -315,7 +335,7 @@ mod tests {
     #[test]
     fn a_server_whose_data_node_was_never_reached_is_a_problem() {
         let data_node = Some("dn4".to_owned());
-        let member = cluster::status::MemberReport { member: 4, up: true, data_node, ..Default::default() };
+        let member = MemberReport { member: 4, up: true, data_node, ..Default::default() };
         let status = ClusterStatus { members: vec![member], ..ClusterStatus::default() };
         assert_eq!(of(&status, None)[0].message, "data node dn4 of member 4 has not been added");
     }

@@ -1,0 +1,66 @@
+//! `seriatim.commits` lists the recent commits of a table, and `seriatim.revert` undoes one. Both run `queries` over `CHANGES SINCE`
+//! as the caller. So a revert is an ordinary write, which constraints, aggregates and subscribers follow.
+//!
+//! Invariants
+//! - A revert undoes all that the commit did to the table's rows, or fails.
+//! - It overwrites no later change, and makes no foreign key change another row.
+
+mod queries;
+mod revert;
+
+pub use revert::revert;
+
+use crate::routines::statement::{self, Answer};
+use crate::scope::host::{answer_of, argument_rows};
+use crate::session::Session;
+use catalog::CatalogState;
+use definitions::TableDef;
+use pgcatalog::Row;
+use proto::{Error, Result, SqlState, TableId};
+use semantics::host::{self, HostCall};
+
+pub const COMMITS: &str = "seriatim.commits";
+/// Under other settings, different values can have the same text.
+const EXACT_TEXTS: [(&str, &str); 2] = [("extra_float_digits", "1"), ("datestyle", "ISO, MDY")];
+
+/// # Errors
+/// Those of `CHANGES SINCE`.
+pub async fn commits(session: &mut Session, call: &HostCall) -> Result<host::Answer> {
+    let (catalog, mut results) = (session.txn.catalog().await, Vec::new());
+    for arguments in argument_rows(call)? {
+        let id = TableId(arguments[0].as_int().unwrap_or_default() as u32);
+        let query = queries::commits(table_of(session, &catalog, id)?, arguments[1].as_str());
+        results.push(rows(session, &query).await?);
+    }
+    answer_of(&results, &call.columns)
+}
+
+fn table_of<'a>(session: &Session, catalog: &'a CatalogState, id: TableId) -> Result<&'a TableDef> {
+    match catalog.table_by_id(id) {
+        Some(table) if table.database == session.txn.database && catalog.aggregate_in(id).is_none() => Ok(table),
+        _ => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "only the commits of a table can be listed or reverted")),
+    }
+}
+
+async fn run(session: &mut Session, sql: &str) -> Result<Answer> {
+    let parsed = syntax::parse(sql).map_err(Error::without_location)?.remove(0);
+    session.nesting.descend()?;
+    let former = EXACT_TEXTS.map(|(name, value)| {
+        let former = session.txn.variables.own(name).cloned();
+        session.txn.variables.set_own(name, Some(value.to_owned()));
+        (name, former)
+    });
+    let answer = Box::pin(statement::execute(session, parsed, Vec::new())).await;
+    former.into_iter().for_each(|(name, value)| session.txn.variables.set_own(name, value));
+    session.nesting.ascend();
+    answer
+}
+
+async fn rows(session: &mut Session, sql: &str) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for batch in &run(session, sql).await?.batches {
+        let columns = batch.columns().iter().map(|values| pgcatalog::values(values)).collect::<Result<Vec<_>>>()?;
+        rows.extend((0..batch.num_rows()).map(|row| columns.iter().map(|column| column[row].clone()).collect::<Row>()));
+    }
+    Ok(rows)
+}

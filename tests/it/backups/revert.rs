@@ -1,0 +1,136 @@
+//! `seriatim.commits` and `seriatim.revert`, and a second rescue. The right rows are those that the table had before the commit.
+
+use super::backup;
+use crate::cluster::{Cluster, Session, Shape, scratch_dir};
+use dice::Dice;
+
+const ROWS: &str = "SELECT t::text FROM t ORDER BY 1";
+
+/// The statement that reverts the table's last commit.
+async fn undo_of_last(session: &Session, table: &str) -> String {
+    let position = session.value(&format!("SELECT lsn FROM seriatim.commits('{table}') LIMIT 1")).await;
+    format!("CALL seriatim.revert('{table}', '{position}')")
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn reverting_random_commits_passes_through_each_earlier_state() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for seed in dice::seeds(2) {
+        let dice = Dice::new(seed);
+        let key = if seed % 2 == 0 { ", PRIMARY KEY (_time, key)" } else { "" };
+        let columns =
+            "_time int NOT NULL, key int, v numeric, note json, twice numeric GENERATED ALWAYS AS (2 * v) STORED";
+        session.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t ({columns}{key})")).await;
+        session.run("SELECT create_hypertable('t', '_time', chunk_time_interval => 4)").await;
+        let mut states = Vec::new();
+        for step in 0..7 {
+            let (before, at) = (session.lines(ROWS).await, dice.below(8));
+            let insert =
+                format!("INSERT INTO t SELECT i / 2, 0, 1 FROM generate_series({at}, 15) i ON CONFLICT DO NOTHING");
+            let statement = match [0, 5, 0].get(step).copied().unwrap_or_else(|| dice.below(7)) {
+                0 => insert,
+                1 => format!("UPDATE t SET v = v * 1.0 WHERE _time >= {at}"),
+                2 => format!("UPDATE t SET note = '[{step}]', key = key + {} WHERE _time <= {at}", 1 << step),
+                3 => format!("DELETE FROM t WHERE _time = {at}"),
+                4 => format!("DELETE FROM t WHERE _time <= {at}; {insert}"),
+                5 => "SELECT drop_chunks('t', older_than => 4)".to_owned(),
+                _ => "TRUNCATE t".to_owned(),
+            };
+            session.run(&statement).await;
+            if session.lines(ROWS).await != before {
+                states.push((undo_of_last(&session, "t").await, before, statement));
+            }
+        }
+        for (undo, before, statement) in states.iter().rev() {
+            session.run(undo).await;
+            assert_eq!(session.lines(ROWS).await, *before, "seed {seed}: {statement}");
+            if statement.contains("drop_chunks") {
+                assert_eq!(session.code(&undo_of_last(&session, "t").await).await, "0A000");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_revert_destroys_nothing_that_came_later() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session
+        .run(
+            "CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v int);
+             CREATE TABLE parts (id int REFERENCES t ON DELETE CASCADE);
+             CREATE FUNCTION revert() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.v = NEW.v * 10; RETURN NEW; END';
+             CREATE TRIGGER scale BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION revert();
+             CREATE ROLE visitor;
+             CREATE SCHEMA seriatim;
+             CREATE PROCEDURE seriatim.revert(text, text) LANGUAGE sql AS 'SELECT 1';
+             INSERT INTO t (v) VALUES (1), (2)",
+        )
+        .await;
+    let insert = undo_of_last(&session, "t").await;
+    session.run("INSERT INTO parts VALUES (1)").await;
+    assert_eq!(session.code(&insert).await, "23503");
+    session.run("UPDATE t SET v = 3 WHERE id = 1").await;
+    let update = undo_of_last(&session, "t").await;
+    session.run("DELETE FROM t WHERE id = 2").await;
+    let counts = session.lines("SELECT added || '/' || removed FROM seriatim.commits('t', '-10 hours')").await;
+    assert_eq!(counts, ["0/1", "1/1", "2/0"]);
+    for (statement, code) in [
+        (insert, "55000"),
+        (format!("{update}; {update}"), "25001"),
+        (format!("SET LOCAL ROLE visitor; {update}"), "42501"),
+        ("SET LOCAL ROLE visitor; SELECT * FROM seriatim.commits('t')".to_owned(), "42501"),
+        ("CALL seriatim.revert('t', 'FFFF/0')".to_owned(), "22023"),
+    ] {
+        assert_eq!(session.code(&statement).await, code, "{statement}");
+    }
+    session.run(&update).await;
+    assert_eq!(session.code(&update).await, "55000");
+    session.run("INSERT INTO t (v) VALUES (4)").await;
+    assert_eq!(session.lines(ROWS).await, ["(1,10)", "(3,40)"]);
+    assert_eq!(session.number("SELECT count(*) FROM parts").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_second_rescue_restores_its_own_time() {
+    let (cluster, dir) = (Cluster::start(Shape::Embedded).await, scratch_dir());
+    let (session, place, mut times) = (cluster.connect().await, dir.path().to_str().unwrap(), Vec::new());
+    session.run("CREATE TABLE t (n int)").await;
+    for _ in 0..3 {
+        times.push(session.value("SELECT now()").await);
+        session.run("INSERT INTO t VALUES (1)").await;
+    }
+    for rows_count in [2, 0, 1] {
+        let copy = format!("copy{rows_count}");
+        backup::run(&cluster, &[], &["backup", place, "--as-of", &times[rows_count]]).unwrap();
+        backup::run(&cluster, &[], &["restore", place, "--table", "t", "--as", &copy]).unwrap();
+        assert_eq!(session.number(&format!("SELECT count(*) FROM {copy}")).await, rows_count as i64);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn settings_and_later_definitions_do_not_change_what_a_revert_means() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let tree = "a int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL";
+    for (columns, rows, mistake, later, expected) in [
+        ("a float8", "(0.3)", "UPDATE t SET a = 0.1::float8 + 0.2", "SET extra_float_digits = 0", Some("(0.3)")),
+        ("a int", "(1), (2)", "DELETE FROM t WHERE a = 1", "ALTER TABLE t ADD b serial", Some("(1,2) (2,1)")),
+        ("a int", "(1), (2)", "DELETE FROM t WHERE a = 1", "ALTER TABLE t ALTER a TYPE int USING a * 100", None),
+        (tree, "(1, NULL), (2, 1)", "DELETE FROM t WHERE a = 1", "SELECT 1", Some("(1,) (2,1)")),
+        (tree, "(1, NULL)", "INSERT INTO t VALUES (2, 1), (3, 2)", "SELECT 1", Some("(1,)")),
+    ] {
+        session.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t ({columns}); INSERT INTO t VALUES {rows}")).await;
+        session.run(mistake).await;
+        let undo = undo_of_last(&session, "t").await;
+        session.run(later).await;
+        match expected {
+            Some(rows) => {
+                session.run(&format!("{undo}; RESET ALL")).await;
+                assert_eq!(session.lines(ROWS).await.join(" "), rows, "{mistake}; {later}");
+            }
+            None => assert_eq!(session.code(&undo).await, "55000"),
+        }
+    }
+}
