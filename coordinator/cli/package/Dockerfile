@@ -22,13 +22,15 @@ COPY coordinator/protocols/frontend/console/vendor/LICENSES.txt /usr/share/doc/s
 COPY coordinator/cli/package/image/docker-entrypoint.sh /usr/local/bin/
 COPY coordinator/cli/package/image/initialize.sh /usr/local/lib/seriatim/
 # postgres is a second name of the same user. A new volume takes the mode of its path, and must suit any --user.
+# The link comes first in PATH, so the command seriatim gives up root even under another entry point.
 RUN useradd --uid 10001 --user-group --no-log-init --home-dir /var/lib/seriatim seriatim \
     && groupadd --non-unique --gid 10001 postgres \
     && useradd --non-unique --uid 10001 --gid 10001 --no-log-init --home-dir /var/lib/postgresql postgres \
     && install -d -o seriatim -g seriatim /var/lib/seriatim /etc/seriatim \
     && install -d -o seriatim -g seriatim -m 1777 /var/lib/postgresql /var/lib/postgresql/data \
         /home/postgres/pgdata /home/postgres/pgdata/data \
-    && install -d /docker-entrypoint-initdb.d
+    && install -d /docker-entrypoint-initdb.d \
+    && ln -s ../bin/docker-entrypoint.sh /usr/local/sbin/seriatim
 WORKDIR /var/lib/seriatim
 VOLUME /var/lib/seriatim
 # Below the volume, whose root may have a lost+found.

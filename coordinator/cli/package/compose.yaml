@@ -32,7 +32,6 @@ services:
     image: seriatim:0.5.0
     build: {context: ../../.., dockerfile: coordinator/cli/package/Dockerfile}
     pull_policy: build
-    user: seriatim
     entrypoint: [sh, -ec]
     command:
       - |

@@ -54,6 +54,7 @@ check_first_start() {
     wait_for pg_isready
     expect "the server's user" 10001 "$(inside stat -c %u /proc/1)"
     expect "the number of warnings about the locale" 1 "$(private_podman logs "$container" 2>&1 | grep -c 'sorts by code point')"
+    expect "the owner of a command's files" 10001 "$(inside sh -c 'cd /tmp && seriatim cert create --server a >&2 && stat -c %u certs')"
     expect "the settings" "script|$password|17|Asia/Tokyo" "$(query "SELECT current_setting('app.file'), current_setting('app.option'),
         current_setting('max_connections'), current_setting('TimeZone')")"
     expect "the extension" 1 "$(query "SELECT count(*) FROM pg_extension WHERE extname = 'timescaledb'")"

@@ -5,10 +5,12 @@
 # pg_hba.conf lie in $PGDATA. The server reads a postgresql.conf of its own, which each start writes, and which includes the user's.
 set -euo pipefail
 
+binary=/usr/local/bin/seriatim
 server_user=10001
 usual_pgdata=/var/lib/postgresql/data
 
 main() {
+    [ "${0##*/}" != seriatim ] || run_seriatim "$@"
     case "${1:-}" in
     "")
         if expects_postgres; then run_postgres; fi
@@ -19,7 +21,7 @@ main() {
     -h | --help | -V | --version | --log | --log=* | --log-format* | --audit-log* | --config | --config=*) run_seriatim "$@" ;;
     -*) run_postgres "$@" ;;
     *)
-        if type -P "$1" >/dev/null && ! seriatim help "$1" &>/dev/null; then exec "$@"; fi
+        if type -P "$1" >/dev/null && ! "$binary" help "$1" &>/dev/null; then exec "$@"; fi
         run_seriatim "$@"
         ;;
     esac
@@ -35,8 +37,8 @@ expects_postgres() {
 
 run_seriatim() {
     # Root stays root for a data directory of its own.
-    if [ "$EUID" -eq 0 ] && [ ! -O "$SERIATIM_DATA_DIR" ]; then exec_as_server_user seriatim "$@"; fi
-    exec seriatim "$@"
+    if [ "$EUID" -eq 0 ] && [ ! -O "$SERIATIM_DATA_DIR" ]; then exec_as_server_user "$binary" "$@"; fi
+    exec "$binary" "$@"
 }
 
 run_postgres() {
@@ -73,7 +75,7 @@ run_postgres() {
     # A restart on a full disk must not need to write.
     cmp --silent <(configuration) seriatim/postgresql.conf || configuration >seriatim/postgresql.conf
     unset POSTGRES_PASSWORD
-    exec seriatim embedded
+    exec "$binary" embedded
 }
 
 # Turns the options of the program postgres into `settings`. The server judges their names and values.
