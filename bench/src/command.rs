@@ -10,6 +10,7 @@ use crate::commits::CommitsArgs;
 use crate::folder::{FolderArgs, TpchArgs};
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
+use crate::moving_in::MovingInArgs;
 use crate::rules::RulesArgs;
 use crate::shortcuts::ShortcutsArgs;
 use crate::tiers::TiersArgs;
@@ -68,6 +69,8 @@ pub enum Command {
     Lines(LinesArgs),
     /// `seriatim import` of rows that span one day and 400 days, for the first time and again.
     Import(PlaceArgs),
+    /// History from InfluxDB, Prometheus and an export: the time and memory of its import, kills, and queries afterwards.
+    MovingIn(MovingInArgs),
     /// Processor time for single-row INSERTs with and without foreign keys.
     ForeignKeys(ForeignKeysArgs),
     /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.

@@ -25,7 +25,12 @@ impl Connection {
     }
 
     pub async fn remote_write(&mut self, body: Bytes) -> Result<()> {
-        let request = Request::post("/api/v1/write").header("content-type", "application/x-protobuf");
+        self.protobuf("/api/v1/write", body).await
+    }
+
+    /// Posts a compressed message, and discards the answer.
+    pub async fn protobuf(&mut self, path: &str, body: Bytes) -> Result<()> {
+        let request = Request::post(path).header("content-type", "application/x-protobuf");
         self.send(request.header("content-encoding", "snappy").body(body.into())?).await.map(drop)
     }
 

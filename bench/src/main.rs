@@ -6,7 +6,7 @@
 //! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
-//! `application` keeps weeks of readings, and asks for another series each time.
+//! `application` keeps weeks of readings, and asks for another series each time. `moving-in` imports from InfluxDB and Prometheus.
 //! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
@@ -37,6 +37,7 @@ mod lines;
 mod load;
 mod lookups;
 mod metrics;
+mod moving_in;
 mod paired;
 mod peers;
 mod pgbench;
@@ -82,6 +83,7 @@ async fn main() -> Result<()> {
         Command::Rules(args) => rules::run(&args).await,
         Command::Lines(args) => lines::run(&args).await,
         Command::Import(args) => import::run(&args).await,
+        Command::MovingIn(args) => moving_in::run(&args).await,
         Command::ForeignKeys(args) => foreign_keys::run(&args).await,
         Command::Kernels => {
             kernels::run();

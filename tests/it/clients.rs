@@ -6,11 +6,12 @@
 //!   Flight SQL its ADBC driver, polars, pyarrow and flightsql-dbapi. Each program knows what must come back.
 //! - Likewise the files of `docs/examples` with InfluxDB's clients and `prometheus`, and the console in `chromium`.
 //! - Likewise PromQL beside `prometheus` and under `vmalert`. `SERIATIM_PROMQLTEST` names a folder with Prometheus' own test scripts.
+//! - Likewise the import of history from `influxd` and `prometheus`.
 //! - Node.js, where `SERIATIM_NODE_MODULES` has the packages of `tests/clients/node/package.json`; Java, where
 //!   `SERIATIM_JDBC` is the driver; Ruby, where `SERIATIM_RUBY` has Active Record. Each says what PostgreSQL 15 makes it say,
 //!   which is kept in `tests/clients/answers`.
 //!
-//! `.ci/run` sees to all of them.
+//! `.ci/install` installs all of them, and `.ci/env.sh` sets the variables.
 
 use crate::cluster::{Cluster, Machines, Server, Shape, python, required, stdout_of};
 use std::path::{Path, PathBuf};
@@ -115,6 +116,36 @@ async fn promqltest_scripts_pass() {
 async fn line_protocol_has_the_series_of_victoria_metrics() {
     let (_cluster, _session, port) = crate::http::started().await;
     run("line_protocol_comparison.py", &[port.0, crate::cluster::free_addrs(1)[0]].map(|addr| addr.to_string()));
+}
+
+#[test]
+#[ignore = "needs clients: InfluxDB"]
+fn history_moves_in_from_influxdb() {
+    move_in("from_influxdb.py");
+}
+
+#[test]
+#[ignore = "needs clients: Python with psycopg"]
+fn history_moves_in_from_exports() {
+    move_in("from_exports.py");
+}
+
+#[test]
+#[ignore = "needs clients: Prometheus"]
+fn history_moves_in_from_prometheus() {
+    move_in("from_prometheus.py");
+}
+
+#[test]
+#[ignore = "slow: it needs InfluxDB and Prometheus"]
+fn history_moves_in_while_processes_are_killed() {
+    move_in("with_kills.py");
+}
+
+/// These scripts start their own servers.
+fn move_in(script: &str) {
+    let ports = crate::cluster::free_addrs(16).into_iter().map(|addr| addr.port().to_string());
+    run(&format!("moving_in/{script}"), &[crate::cluster::binary_path()].into_iter().chain(ports).collect::<Vec<_>>());
 }
 
 async fn on_an_empty_database(script: &str) {

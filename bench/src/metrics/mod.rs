@@ -3,7 +3,7 @@
 
 mod history;
 mod panels;
-mod peers;
+pub mod peers;
 pub mod samples;
 
 use crate::args::MetricsArgs;

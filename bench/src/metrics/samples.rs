@@ -127,7 +127,7 @@ pub fn field(message: &mut Vec<u8>, number: u8, bytes: &[u8]) {
     message.extend(bytes);
 }
 
-fn varint(message: &mut Vec<u8>, mut value: u64) {
+pub fn varint(message: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         message.push(value as u8 | 0x80);
         value >>= 7;

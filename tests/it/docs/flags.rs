@@ -6,7 +6,8 @@ use crate::cluster::{binary, stdout_of};
 const SERVERS: [&str; 4] = ["embedded", "server", "coordinator", "node"];
 /// The commands that log in to a server.
 const CLIENTS: [&str; 6] = ["sql", "status", "import", "export", "backup", "restore"];
-const SECTIONS: [&str; 4] = ["Arguments:", "Options:", "Connection:", "Logging and configuration:"];
+const SECTIONS: [&str; 5] =
+    ["Arguments:", "Options:", "InfluxDB and Prometheus:", "Connection:", "Logging and configuration:"];
 /// An entry of the help begins within so many columns; the lines that continue it are indented further.
 const ENTRY_INDENT_MAX: usize = 6;
 

@@ -286,4 +286,12 @@ async fn the_console_loads_a_file_once_atomically_and_as_its_sender() {
         1
     );
     assert_eq!(session.number("SELECT sum(kwh)::bigint FROM meter").await, 70_002);
+
+    // Only the owner can widen the inferred type.
+    let fraction = "16.01.2026 11:00;0,5\n";
+    send(fraction, "dry_run=yes").is(200, "would be changed from bigint");
+    send(fraction, "").is(403, "as the table's owner");
+    let path = "/console/import?db=postgres&name=c.csv&table=meter";
+    port.post(path, &[], format!("time;kWh\n{fraction}")).is(200, "was changed from bigint");
+    assert_eq!(session.value("SELECT sum(kwh) FROM meter").await, "70002.5");
 }

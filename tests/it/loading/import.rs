@@ -104,7 +104,7 @@ async fn a_failed_import_leaves_no_table_and_an_existing_table_decides_the_types
 }
 
 /// As pandas and Spark write it.
-fn parquet(path: &Path, columns: Vec<(&str, ArrayRef)>) {
+pub(super) fn parquet(path: &Path, columns: Vec<(&str, ArrayRef)>) {
     let rows = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|(name, column)| (name, column, true)));
     let rows = rows.unwrap();
     let packed = WriterProperties::builder().set_compression(Compression::SNAPPY).build();

@@ -7,3 +7,4 @@ pub mod import;
 pub mod import_database;
 pub mod import_pipes;
 pub mod import_twice;
+pub mod import_types;

@@ -2,6 +2,7 @@
 
 use crate::names::is_among;
 use crate::number::{self, Decimal};
+use crate::precision::Precision;
 use crate::record::Record;
 use crate::time::{Form, Timeline};
 use anyhow::Context;
@@ -36,6 +37,12 @@ pub struct Column {
     pub place: usize,
     pub name: String,
     pub sql_type: String,
+    /// A flag or an annotation in the file names its type.
+    pub is_type_stated: bool,
+    /// What its values look like, which may differ from the type that the table gives it.
+    pub detected_type: &'static str,
+    /// Of a column of numbers.
+    pub precision: Option<Precision>,
     pub kind: Kind,
     /// It has no values, so its type is arbitrary.
     pub is_empty: bool,

@@ -20,7 +20,10 @@ pub struct Contents {
 }
 
 /// The bytes of a file, unpacked.
-fn unpacked(path: &Path) -> anyhow::Result<Box<dyn BufRead + Send>> {
+///
+/// # Errors
+/// Of opening it.
+pub fn unpacked(path: &Path) -> anyhow::Result<Box<dyn BufRead + Send>> {
     let file = File::open(path)?;
     let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
     let start = file.fill_buf()?;

@@ -2,7 +2,7 @@
 //!
 //! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
 //! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
-//! `column` is, with the help of `names`, `number` and `time`. `plan` does all that for one file, and `report` says the result.
+//! `column` is, with the help of `names`, `number`, `precision` and `time`. `plan` does all that for one file, and `report` says the result.
 //! `properties` reads what the lines above a table state, and `time_column` picks the column for a hypertable.
 //!
 //! Invariants
@@ -18,6 +18,7 @@ mod objects;
 mod options;
 mod parquet;
 mod plan;
+mod precision;
 mod profile;
 mod properties;
 mod record;
@@ -30,9 +31,11 @@ mod time;
 mod time_column;
 
 pub use column::{Column, Kind, wider};
+pub use encoding::unpacked;
 pub use names::{listed, plain_name};
 pub use options::ReadOptions;
 pub use plan::Plan;
+pub use precision::{INTEGER_TYPES, Precision};
 pub use record::Record;
 pub use source::{InputFile, has_table_ending};
 pub use time::moment::DAY_US;

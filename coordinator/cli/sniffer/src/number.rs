@@ -67,6 +67,8 @@ pub fn simplified(text: &str) -> String {
 /// `None` for what is no number.
 pub fn parse(text: &str, decimal: Decimal) -> Option<Number> {
     if !text.contains(|c: char| plain(c).is_ascii_digit()) {
+        // C prints the sign of a NaN.
+        let text = if text == "-nan" { "nan" } else { text };
         let special = matches!(text.to_ascii_lowercase().as_str(), "nan" | "inf" | "-inf" | "infinity" | "-infinity");
         return special.then(|| Number {
             text: text.to_owned(),

@@ -21,6 +21,10 @@ pub struct ReadOptions {
     #[arg(long, value_name = "LINE")]
     pub header_line: Option<u64>,
 
+    /// Whether each row begins with a field that the header does not name, as in R's tables [default: detected]
+    #[arg(long, value_name = "BOOLEAN")]
+    pub row_names: Option<bool>,
+
     /// The line of the first row [default: detected]
     #[arg(long, value_name = "LINE")]
     pub first_row: Option<u64>,
@@ -93,6 +97,10 @@ pub struct ReadOptions {
     #[arg(skip)]
     pub existing: Vec<(String, String)>,
 
+    /// Those of the table's columns whose types say nothing, because they were inferred without any value.
+    #[arg(skip)]
+    pub untyped: Vec<String>,
+
     /// Of all temporary files for one archive or workbook.
     #[arg(skip)]
     pub unpacked_bytes_max: Option<u64>,
@@ -140,6 +148,11 @@ impl ReadOptions {
         let name = self.new_name(column);
         let same = self.existing.iter().find(|(own, _)| own == name);
         same.or_else(|| self.existing.iter().find(|(own, _)| plain_name(own) == name))
+    }
+
+    /// The table's type for the column, if that decides how its values are read.
+    pub fn type_in_table(&self, column: &str) -> Option<&str> {
+        self.existing(column).filter(|(name, _)| !self.untyped.contains(name)).map(|(_, ty)| ty.as_str())
     }
 
     pub fn wants_no_time_column(&self) -> bool {

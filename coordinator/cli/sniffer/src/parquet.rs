@@ -1,11 +1,12 @@
 //! Parquet files: their columns have types, and nothing is guessed.
 
+use crate::precision::{Fractional, Precision};
 use crate::profile::Profile;
 use crate::record::{Reader, Record};
 use anyhow::{Context, anyhow, ensure};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Float64Type};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
 use std::collections::VecDeque;
@@ -19,18 +20,38 @@ fn opened(path: &Path) -> anyhow::Result<ParquetRecordBatchReaderBuilder<File>> 
     Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?.with_batch_size(BATCH_ROWS))
 }
 
-/// The names and the types of the columns.
+/// The names and the types of the columns, and what their values need of a type.
 ///
 /// # Errors
 /// For a damaged file.
 pub fn schema(path: &Path) -> anyhow::Result<(Vec<String>, Vec<Profile>)> {
     let builder = opened(path)?;
-    Ok(builder
-        .schema()
-        .fields()
-        .iter()
-        .map(|field| (field.name().clone(), Profile::of_type(sql_type(field.data_type()))))
-        .unzip())
+    let fields = builder.schema().fields().iter();
+    let (names, mut profiles): (Vec<_>, Vec<_>) =
+        fields.map(|field| (field.name().clone(), Profile::of_type(sql_type(field.data_type())))).unzip();
+    for batch in builder.build()? {
+        for (profile, column) in profiles.iter_mut().zip(batch?.columns()) {
+            profile.has_only_nulls &= column.logical_null_count() == column.len();
+            let known = profile.typed_precision.unwrap_or_default();
+            profile.typed_precision = precision(column.as_ref())?.map(|own| own.union(known));
+        }
+    }
+    Ok((names, profiles))
+}
+
+/// `None` unless the values are numbers.
+fn precision(column: &dyn Array) -> anyhow::Result<Option<Precision>> {
+    Ok(Some(match sql_type(column.data_type()) {
+        "real" => Precision::of_fractions(Fractional::Real),
+        "double precision" => Precision::of_fractions(Fractional::Double),
+        "numeric" if !column.data_type().is_integer() => Precision::of_fractions(Fractional::Numeric),
+        "smallint" | "integer" | "bigint" | "numeric" => {
+            let values = arrow::compute::cast(column, &DataType::Float64)?;
+            let magnitudes = values.as_primitive::<Float64Type>().iter().flatten().map(f64::abs);
+            Precision::of_integer(magnitudes.fold(0.0, f64::max))
+        }
+        _ => return Ok(None),
+    }))
 }
 
 pub fn rows_count(path: &Path) -> anyhow::Result<u64> {

@@ -300,7 +300,10 @@ impl Plan {
         for at in places {
             let (name, header) = (names[at].as_str(), labels[at].as_str());
             let is_declared = chosen == Some(at) || self.combinations.iter().any(|own| own.place() == at);
-            let in_table = options.existing(name).map(|(_, ty)| ty.as_str());
+            let in_table = match profiles[at].is_empty() {
+                true => options.existing(name).map(|(_, ty)| ty.as_str()),
+                false => options.type_in_table(name),
+            };
             let hints = Hints {
                 around: Surroundings {
                     name,
@@ -314,6 +317,7 @@ impl Plan {
                 },
                 sql_type: options.given_type(name).or(in_table).or(self.source.types.get(header).copied()),
                 is_type_given: options.given_type(name).is_some(),
+                is_annotated: self.source.types.contains_key(header),
                 time_format: options.time_format.as_ref().filter(|_| formatted == Some(at)),
                 decimal,
                 may_group_by_points: has_dotted_dates && !is_parted_by_commas && !header.contains(['°', '%']),

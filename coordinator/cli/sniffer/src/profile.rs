@@ -4,6 +4,7 @@
 use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time, is_status};
 use crate::names::{has_word, is_among, listed};
 use crate::number::{self, Decimal};
+use crate::precision::{Fractional, Precision};
 use crate::time::{Form, Surroundings, TimeProfile};
 use anyhow::{Context, bail};
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ struct Numbers {
     valid: u64,
     fractions: u64,
     digits_max: usize,
+    precision: Precision,
     /// Some value has a single mark and three digits after it.
     has_doubtful: bool,
     /// Some value has a mark and can be nothing else.
@@ -57,6 +59,10 @@ impl Words {
 pub struct Profile {
     /// What the file says that it holds.
     pub typed: Option<&'static str>,
+    /// What its numbers need, if the file gives it a type of numbers.
+    pub typed_precision: Option<Precision>,
+    /// The file gives it a type, but no value.
+    pub has_only_nulls: bool,
     /// Its numbers have decimal points, whatever other columns have.
     pub has_points: bool,
     /// Some value is written as `="0815"`, which tells a spreadsheet that it is no number.
@@ -94,6 +100,8 @@ pub struct Hints<'a> {
     pub sql_type: Option<&'a str>,
     /// By a flag.
     pub is_type_given: bool,
+    /// An annotation in the file names the type.
+    pub is_annotated: bool,
     pub time_format: Option<&'a Form>,
     pub decimal: Option<Decimal>,
     /// `1.234` may be more than a thousand.
@@ -102,7 +110,7 @@ pub struct Hints<'a> {
 
 impl Profile {
     pub fn of_type(ty: &'static str) -> Profile {
-        Profile { typed: Some(ty), ..Profile::default() }
+        Profile { typed: Some(ty), has_only_nulls: true, ..Profile::default() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -169,6 +177,7 @@ impl Profile {
             tally.sum += value;
             tally.fractions += u64::from(!number.is_whole);
             tally.digits_max = tally.digits_max.max(number.digits);
+            tally.precision = tally.precision.union(Precision::of(&number, value));
             tally.has_padded |= number.is_padded;
             tally.has_doubtful |= number.is_doubtful;
             tally.has_sure |= !number.is_doubtful && plain.contains([',', '.']);
@@ -209,7 +218,31 @@ impl Profile {
         let (name, sql_type) = (hints.around.name.to_owned(), hints.sql_type.unwrap_or(detected).to_owned());
         let is_declared_text = kind == Kind::Text && hints.sql_type.is_some();
         let remarks = if is_declared_text { Vec::new() } else { self.remarks(&kind) };
-        Ok(Column { place, name, sql_type, kind, is_empty: self.is_empty(), remarks, timeline: None })
+        let detected_type = match is_declared_text {
+            true => self.kind(&Hints { sql_type: None, ..*hints }).map_or(detected, |(_, ty)| ty),
+            false if matches!(kind, Kind::Number { .. }) && self.is_code() => "text",
+            false => detected,
+        };
+        let precision = match kind {
+            Kind::Number { has_prefixes: true, .. } => Some(Precision::of_fractions(Fractional::Double)),
+            Kind::Number { decimal, .. } => Some(self.numbers[usize::from(decimal == Decimal::Comma)].precision),
+            Kind::Verbatim => self.typed_precision,
+            _ => None,
+        };
+        let is_type_stated = hints.is_type_given || hints.is_annotated;
+        let is_empty = self.is_empty() || self.has_only_nulls;
+        Ok(Column {
+            place,
+            name,
+            sql_type,
+            is_type_stated,
+            detected_type,
+            precision,
+            kind,
+            is_empty,
+            remarks,
+            timeline: None,
+        })
     }
 
     fn kind(&self, hints: &Hints<'_>) -> anyhow::Result<(Kind, &'static str)> {
@@ -348,8 +381,8 @@ impl Profile {
         };
         let ty = match (tally.fractions, tally.digits_max) {
             (0, 0..=18) if !self.has_prefixes => "bigint",
-            (_, 0..=15) => "double precision",
-            _ => "numeric",
+            (0, 19..) => "numeric",
+            _ => tally.precision.widen("double precision"),
         };
         Ok(Some((Kind::Number { decimal, has_prefixes: self.has_prefixes }, ty)))
     }

@@ -1,4 +1,4 @@
-//! InfluxDB's line protocol, as the HTTP port and `seriatim import` read it.
+//! InfluxDB's line protocol, as the HTTP port and `seriatim import` read and `write` it.
 //!
 //! The syntax: `measurement[,tag=value…] field=value[,…] [time]`. A backslash takes their meaning from commas, blanks and equals
 //! signs, in the name of a measurement or field also from quotes, and within a string from quotes and itself; elsewhere it is a
@@ -7,6 +7,9 @@
 //! Invariants
 //! - A line that is wrong does not keep the following lines from being read.
 //! - Names, values and the number of keys in a line are bounded.
+
+pub mod export;
+mod write;
 
 use std::borrow::Cow;
 use std::collections::HashSet;

@@ -3,6 +3,7 @@
 use super::{Class, Line, Table, is_time_name};
 use crate::names::{Timeliness, is_among, is_only_about_time, plain_name, timeliness};
 use crate::number::is_unit;
+use crate::options::ReadOptions;
 use crate::record::{Record, SPACES};
 use anyhow::bail;
 use std::collections::BTreeSet;
@@ -23,9 +24,46 @@ impl Table<'_> {
                 || line.values_count() > 0 && (is_in_list || at > 0 && line.record.filled_len() > self.split.width))
     }
 
+    /// The line of the header, if it is one field short because each row begins with its own name. R writes such tables.
+    pub(super) fn header_of_named_rows(&self, options: &ReadOptions) -> Option<u64> {
+        let (lines, width) = (&self.split.lines, self.split.width);
+        let at = match options.header_line {
+            Some(line) => lines.iter().position(|own| own.record.line == line)?,
+            None => {
+                lines.iter().position(|own| own.record.len() == width && !own.record.is_comment())?.checked_sub(1)?
+            }
+        };
+        let (header, row) = (&lines[at], lines.get(at + 1)?);
+        // R quotes names, but no numbers.
+        let has_quotes_of_r = header.text.matches('"').count() == 2 * header.record.len()
+            && row.text.starts_with('"')
+            && row.text.matches('"').count() < 2 * width;
+        let names_time = |back: usize| {
+            self.anchor.and_then(|at| at.checked_sub(back)).is_some_and(|at| is_time_name(header.record.get(at)))
+        };
+        let is_shifted = match (names_time(1), names_time(0)) {
+            (false, true) => false,
+            // The further field may come from a separator at the end of each row.
+            (is_before_time, _) if self.used < width => is_before_time && has_quotes_of_r && row.record.get(0) == "1",
+            (true, false) => true,
+            _ => has_quotes_of_r,
+        };
+        let mut seen = BTreeSet::new();
+        let is_likely = is_shifted
+            && !header.record.is_comment()
+            && row.values_count() > 0
+            && self.split.usual().all(|row| seen.insert(row.record.get(0)))
+            && options.existing(&format!("column_{width}")).is_none();
+        (header.record.len() + 1 == width && options.row_names.unwrap_or(is_likely)).then_some(header.record.line)
+    }
+
     /// The fields of a line as the names of the columns, if there are as many.
     pub(super) fn names_in(&self, line: &Line) -> Option<Vec<String>> {
         let mut names = line.record.fields().map(str::to_owned).collect::<Vec<_>>();
+        if self.row_names_header == Some(line.record.line) {
+            names.insert(0, String::new());
+            return Some(names);
+        }
         if is_labelled_header(&line.record) && names.len() > self.split.width {
             names.remove(0);
         }
@@ -125,8 +163,8 @@ impl Table<'_> {
                     && at == 0 =>
                 {
                     bail!(
-                        "line {0} has {1} names, but the rows have {2} fields. Say --header-line {0} if it names the first of them, \
-                         or --header-line 0 to do without names",
+                        "line {0} has {1} names, but the rows have {2} fields. Say --row-names true if only the first field \
+                         lacks a name, --header-line {0} if it names the first of them, or --header-line 0 to do without names",
                         line.record.line,
                         line.record.len(),
                         self.used

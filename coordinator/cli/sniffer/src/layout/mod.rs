@@ -90,7 +90,8 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
     if split.width > COLUMNS_MAX {
         bail!("it has {} columns, and a table can have at most {COLUMNS_MAX}", split.width);
     }
-    let table = Table::of(&split, options).context("there are no rows in it")?;
+    let mut table = Table::of(&split, options).context("there are no rows in it")?;
+    table.row_names_header = table.header_of_named_rows(options);
     let mut first = table.first_row(options);
     let has_periods = options.header_line.or(options.first_row).is_none() && table.names_periods(first);
     let header = match options.header_line {
@@ -139,6 +140,8 @@ struct Table<'a> {
     anchor: Option<usize>,
     /// The median.
     values_count: usize,
+    /// The line of a header that has no name for the first field.
+    row_names_header: Option<u64>,
 }
 
 impl<'a> Table<'a> {
@@ -165,6 +168,7 @@ impl<'a> Table<'a> {
             used: own_rows.map(|row| row.record.filled_len()).max()?,
             anchor,
             values_count: counts[(counts.len() - 1) / 2],
+            row_names_header: None,
         })
     }
 
@@ -356,6 +360,9 @@ impl<'a> Table<'a> {
         }
         if let Some(row) = block.iter().skip(1).find(|line| self.is_sparse_row(line)) {
             notes.push(format!("--first-row {} keeps the rows without a time", row.record.line));
+        }
+        if header.is_some_and(|at| self.row_names_header == Some(lines[at].record.line)) {
+            notes.push("the first column has row names, and the header names the others; see --row-names".to_owned());
         }
         if self.split.width < names.len() {
             notes.push(format!("most rows have only the first {} of {} columns", self.split.width, names.len()));

@@ -8,6 +8,7 @@ use crate::record::{COLUMNS_MAX, LeftOut};
 use crate::time::Form;
 use crate::time::moment::{Moment, Offset};
 use anyhow::{bail, ensure};
+use lineprotocol::export::{Section, is_statement};
 use lineprotocol::{Line, Lines, NANOS, OPEN_STRING, SERIES, TIME, Value};
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -27,25 +28,17 @@ const NO_TIME: i64 = i64::MIN;
 /// Names, and values as JSON.
 type Members = Vec<(String, String)>;
 
-/// The database and the retention policy that the comments of an export give to the lines after them.
-#[derive(Clone, Default, PartialEq)]
-struct Section {
-    database: String,
-    policy: String,
-}
-
-impl Section {
-    fn read_comment(&mut self, line: &[u8]) {
-        let parts = [("# CONTEXT-DATABASE:", &mut self.database), ("# CONTEXT-RETENTION-POLICY:", &mut self.policy)];
-        for (prefix, part) in parts {
-            if let Some(name) = line.trim_ascii().strip_prefix(prefix.as_bytes()) {
-                *part = String::from_utf8_lossy(name.trim_ascii()).into_owned();
-            }
-        }
-    }
-
-    fn name(&self) -> String {
-        format!("{}/{}", self.database, self.policy)
+impl ReadOptions {
+    /// The unit of the times of line protocol, if `--time-format` gives one.
+    ///
+    /// # Errors
+    /// For a format that is no such unit.
+    pub fn unit_ns(&self) -> anyhow::Result<Option<i64>> {
+        Ok(match self.time_format {
+            None => None,
+            Some(Form::Unix(unit)) => Some(1000_i64.pow(3 - unit as u32)),
+            Some(_) => bail!("for line protocol, --time-format takes unix, unix-ms, unix-us or unix-ns"),
+        })
     }
 }
 
@@ -65,16 +58,11 @@ pub(super) fn begins(sample: &str) -> bool {
     2 * sound.iter().filter(|is_sound| **is_sound).count() + usize::from(sound.first() == Some(&true)) > sound.len()
 }
 
-/// An export of InfluxDB 1 begins with these.
-fn is_statement(line: &[u8]) -> bool {
-    line.starts_with(b"CREATE DATABASE ") || line.starts_with(b"CREATE RETENTION POLICY ")
-}
-
 pub(super) fn rows_of(file: &InputFile, options: &ReadOptions) -> anyhow::Result<InputFile> {
     let count = file.contents.bytes / PARTITION_BYTES + 1;
     ensure!(
         count <= PARTITIONS_MAX,
-        "it has more than {} GiB of line protocol; split it",
+        "it has more than {} GiB of line protocol; use --points",
         (PARTITIONS_MAX * PARTITION_BYTES) >> 30
     );
     let mut partitions = (0..count).map(|_| tempfile::tempfile().map(BufWriter::new)).collect::<Result<Vec<_>, _>>()?;
@@ -140,11 +128,7 @@ fn visit_points(
     options: &ReadOptions,
     mut visit: impl FnMut(&Line<'_>, &Section) -> anyhow::Result<()>,
 ) -> anyhow::Result<LeftOut> {
-    let unit_ns = match options.time_format {
-        None => None,
-        Some(Form::Unix(unit)) => Some(1000_i64.pow(3 - unit as u32)),
-        Some(_) => bail!("for line protocol, --time-format takes unix, unix-ms, unix-us or unix-ns"),
-    };
+    let unit_ns = options.unit_ns()?;
     let (mut input, mut text, mut left_out, mut first) = (file.text()?, Vec::new(), LeftOut::default(), 1);
     let mut section = Section::default();
     for last in 1..=options.last_row.unwrap_or(u64::MAX) {

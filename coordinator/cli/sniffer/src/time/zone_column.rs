@@ -60,7 +60,7 @@ impl ZoneColumn {
             return Ok(Vec::new());
         }
         let is_time = |name: &str| {
-            let ty = options.given_type(name).or(options.existing(name).map(|(_, ty)| ty.as_str()));
+            let ty = options.given_type(name).or(options.type_in_table(name));
             !name.is_empty()
                 && !options.is_skipped(name)
                 && ty.is_none_or(|ty| ty.starts_with("timestamp") || ty == "date")

@@ -125,6 +125,22 @@ impl Login {
         Ok(login)
     }
 
+    /// The same login, at these hosts unless it names any.
+    pub(crate) fn defaulting_to(&self, hosts: &[&str]) -> anyhow::Result<Login> {
+        let mut chosen = self.parameters()?;
+        chosen.entry("host").or_insert_with(|| hosts.join(","));
+        Ok(Login { chosen, ..self.clone() })
+    }
+
+    /// The password and the CA for the cluster's HTTP port. Call it after a login, which may have asked for the password.
+    pub(crate) fn for_http(&self, config: &Config) -> anyhow::Result<(Option<String>, Option<PathBuf>)> {
+        let parameters = self.parameters()?;
+        let password =
+            addresses(&parameters)?.iter().find_map(|(host, port)| password(&parameters, config, host, *port));
+        let ca_file = parameters.get("sslrootcert").map(PathBuf::from).or_else(|| self.ca_file.clone());
+        Ok((password.or_else(|| self.typed.get().cloned()), ca_file))
+    }
+
     /// The address of each server, with a login that asks for no password.
     pub(crate) fn for_each_server(&self) -> anyhow::Result<Vec<(String, Login)>> {
         let parameters = self.parameters()?;
@@ -202,7 +218,7 @@ impl Login {
             _ if std::env::var("PGREQUIRESSL").is_ok_and(|value| value.starts_with('1')) => SslMode::Require,
             _ => SslMode::Prefer,
         };
-        let (database, user) = (config.get_dbname().unwrap_or_default(), config.get_user().unwrap_or_default());
+
         let mut failure = None::<anyhow::Error>;
         let addresses = addresses(&parameters)?;
         for (later_count, (host, port)) in (0..addresses.len()).rev().zip(addresses) {
@@ -217,9 +233,7 @@ impl Login {
                 let options = format!("{given} {}", config.get_options().unwrap_or_default());
                 config.options(options);
             }
-            let listed = |host: &str| password_file::look_up([host, &port.to_string(), database, user]);
-            let password = parameters.get("password").cloned().or_else(|| listed(&host));
-            let password = password.or_else(|| (!parameters.contains_key("host")).then(|| listed("localhost"))?);
+            let password = password(&parameters, &config, &host, port);
             let error = loop {
                 if let Some(password) = password.as_ref().or(self.typed.get()) {
                     config.password(password);
@@ -249,6 +263,13 @@ impl Login {
         let prompt = format!("Password for role {}: ", self.config("")?.get_user().unwrap_or_default());
         Ok(self.typed.set(rpassword::prompt_password(prompt).context("cannot read the password")?).is_ok())
     }
+}
+
+fn password(parameters: &Parameters, config: &Config, host: &str, port: u16) -> Option<String> {
+    let (database, user) = (config.get_dbname().unwrap_or_default(), config.get_user().unwrap_or_default());
+    let listed = |host: &str| password_file::look_up([host, &port.to_string(), database, user]);
+    let password = parameters.get("password").cloned().or_else(|| listed(host));
+    password.or_else(|| (!parameters.contains_key("host")).then(|| listed("localhost"))?)
 }
 
 fn addresses(parameters: &Parameters) -> anyhow::Result<Vec<(String, u16)>> {

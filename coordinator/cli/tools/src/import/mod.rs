@@ -1,24 +1,29 @@
 //! `seriatim import`: loads the files that the crate `sniffer` has understood into a table of the server's.
 //!
-//! 1. `table` names the table, and defines it if it is new. Each file becomes an `input`.
+//! 1. `table` names the table, and defines it if it is new. For an `existing` table, `fit` decides on each `type_change`.
+//!    Each file becomes an `input`.
 //! 2. A `job` asks the `notes` what was loaded of it before, and looks at the `target` as the role sees it.
 //! 3. `duplicates` compares the input with the stored rows of its `extent`, as the `options` say.
 //! 4. `write` adds and replaces rows, a part at a time.
 //!
 //! All of that needs only a `connection`. `load` runs it for the command, and `upload` for the console. `database` copies another
-//! server's database instead.
+//! server's database instead, and `points` the history of an InfluxDB or a Prometheus.
 
 mod connection;
 mod database;
 mod duplicates;
+mod existing;
 mod extent;
+mod fit;
 mod input;
 mod job;
 mod load;
 mod notes;
 mod options;
+mod points;
 mod table;
 mod target;
+mod type_change;
 pub mod upload;
 mod write;
 
@@ -27,6 +32,8 @@ pub use connection::{Connection, RowReader, SqlError};
 use crate::client::Login;
 use anyhow::{Context, bail};
 use connection::server_error;
+use existing::Existing;
+use fit::Fit;
 use job::Destination;
 use notes::Notes;
 use options::LoadOptions;
@@ -41,8 +48,8 @@ use tokio_postgres::Client;
 #[derive(clap::Args)]
 pub struct Import {
     /// CSV and the like, JSON, Parquet, line protocol, workbooks and archives, or folders of them; `-` is standard input. Or a
-    /// database of a TimescaleDB or a PostgreSQL: `postgres://user@host:port/database`, whose password may be
-    /// the environment variable SERIATIM_SOURCE_PASSWORD
+    /// server: `postgres://user@host:port/database`, `influxdb://user@host:port/database` or `prometheus://host:port`, whose
+    /// password may be the environment variable SERIATIM_SOURCE_PASSWORD
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 
@@ -84,6 +91,9 @@ pub struct Import {
     #[arg(long, conflicts_with_all = ["follow", "finish", "dry_run"])]
     abandon: bool,
 
+    #[command(flatten)]
+    points: points::PointOptions,
+
     /// That load at the same time [default: one for each core]
     #[arg(long, value_name = "COUNT")]
     connections: Option<NonZeroUsize>,
@@ -95,6 +105,9 @@ pub struct Import {
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
 pub async fn run(mut args: Import) -> anyhow::Result<()> {
+    if points::is_meant(&args)? {
+        return points::run(&args).await;
+    }
     if let Some(address) = args.files.iter().filter_map(|file| file.to_str()).find(|text| database::is_address(text)) {
         return database::run(address, &args).await;
     }
@@ -102,15 +115,13 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
         bail!("--follow, --finish and --abandon take a database, as in postgres://user@host:port/database");
     }
     if args.dry_run {
-        return plans(&args)
-            .await?
-            .iter()
-            .try_for_each(|plan| show(plan, args.rows).context(plan.source.label.clone()));
+        return dry_run(args).await;
     }
     let name = args.table.clone().context("--table NAME says where the rows go; --dry-run writes nothing")?;
     let (table, client) = (Table::named(&name)?, load::connect(&args.login).await?);
     let connection = &mut &client;
-    args.read.existing = table.columns(connection).await?;
+    let existing = Existing::find(connection, &table).await?;
+    args.read = existing.read_options(&args.read);
     let is_new = args.read.existing.is_empty();
     if is_new && !args.create {
         bail!("there is no table \"{name}\"; --create makes it");
@@ -126,7 +137,11 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
         destination.create(connection, &definition).await?;
         connection.run("COMMIT").await?;
     } else {
-        plans.iter().try_for_each(|plan| table::check_columns(plan, &args.read.existing))?;
+        let fit = block_in_place(|| Fit::of(&table, &existing, &mut plans, &args.read))?;
+        connection.run(write::BEGIN).await?;
+        let changed = type_change::apply(connection, &table, &fit.changes).await?;
+        connection.run("COMMIT").await?;
+        say(&(changed + &fit.warnings));
     }
     let connections = args.connections.or_else(|| std::thread::available_parallelism().ok()).map_or(2, usize::from);
     let loaded = load::load_all(&client, plans, &destination, &args.login, connections).await;
@@ -137,6 +152,26 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
         say(&format!("the new table could not be removed: {}\n", server_error(&error)));
     }
     loaded
+}
+
+/// Needs no server. If it reaches one that has the table, it also says how the files fit that.
+async fn dry_run(mut args: Import) -> anyhow::Result<()> {
+    let (table, mut existing) = (args.table.as_deref().map(Table::named).transpose()?, Existing::default());
+    if let Some(table) = &table {
+        match load::connect(&args.login).await {
+            Ok(client) => existing = Existing::find(&mut &client, table).await?,
+            Err(error) => say(&format!("the table's types are not checked: {error:#}\n")),
+        }
+    }
+    args.read = existing.read_options(&args.read);
+    let mut plans = plans(&args).await?;
+    if let Some(table) = table.filter(|_| !existing.columns.is_empty()) {
+        match block_in_place(|| Fit::of(&table, &existing, &mut plans, &args.read)) {
+            Ok(fit) => say(&fit.preview()),
+            Err(error) => say(&format!("warning: the import would stop: {error:#}\n")),
+        }
+    }
+    plans.iter().try_for_each(|plan| show(plan, args.rows).context(plan.source.label.clone()))
 }
 
 async fn plans(args: &Import) -> anyhow::Result<Vec<Plan>> {

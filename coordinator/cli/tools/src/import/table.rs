@@ -3,7 +3,7 @@
 use super::connection::{Connection, texts};
 use super::options::LoadOptions;
 use anyhow::bail;
-use sniffer::{DAY_US, Plan, ReadOptions, wider};
+use sniffer::{Column, DAY_US, INTEGER_TYPES, Plan, ReadOptions, wider};
 use syntax::literal;
 
 /// Decades of daily values get longer chunks than a week: about this many, unless each has `CHUNK_ROWS` rows.
@@ -45,6 +45,17 @@ impl Table {
         Ok(texts::<2>(connection, &query).await?.into_iter().map(Into::into).collect())
     }
 
+    pub async fn has_row(&self, connection: &mut dyn Connection, condition: &str) -> anyhow::Result<bool> {
+        let query = format!("SELECT 1::text FROM {} WHERE {condition} LIMIT 1", self.sql());
+        Ok(!texts::<1>(connection, &query).await?.is_empty())
+    }
+
+    /// The statement that sets or removes the comment of a column.
+    pub fn comment_on(&self, column: &str, comment: Option<&str>) -> String {
+        let comment = comment.map_or_else(|| "NULL".to_owned(), literal);
+        format!("COMMENT ON COLUMN {}.{} IS {comment}", self.sql(), quoted(column))
+    }
+
     /// The statements that make it for these files. A file whose column gets a wider type is read again as that. Blocks.
     pub fn definition(&self, plans: &mut [Plan], options: &ReadOptions, load: &LoadOptions) -> anyhow::Result<String> {
         let (columns, table) = (widest(plans), self.sql());
@@ -55,8 +66,8 @@ impl Table {
         };
         let mut times = plans.iter().filter_map(|plan| plan.time_column.as_deref());
         let time = times.find(|time| plans.iter().all(|plan| plan.rows == 0 || has_it(plan, time)));
-        let mut items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>();
-        let names = columns.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
+        let mut items = columns.iter().map(|own| format!("{} {}", quoted(&own.name), own.sql_type)).collect::<Vec<_>>();
+        let names = columns.iter().map(|own| own.name.clone()).collect::<Vec<_>>();
         // A hypertable can have no unique key without its time. Such a key holds only for this import.
         if let Some(key) =
             load.key_in(&names)?.filter(|key| time.is_none_or(|time| key.iter().any(|at| names[*at] == time)))
@@ -72,14 +83,33 @@ impl Table {
                 literal(time)
             );
         }
-        let options = ReadOptions { existing: columns, ..options.clone() };
-        for plan in plans {
-            if plan.columns.iter().any(|own| !options.existing.contains(&(own.name.clone(), own.sql_type.clone()))) {
-                *plan = Plan::of(plan.source.clone(), &options)?;
+        for column in columns.iter().filter(|own| !own.is_type_stated) {
+            if let Some(comment) = inferred_comment(&column.sql_type, column.is_empty) {
+                sql += &format!("; {}", self.comment_on(&column.name, Some(&comment)));
             }
         }
+        read_again(plans, options, columns.into_iter().map(|own| (own.name, own.sql_type)).collect())?;
         Ok(sql)
     }
+}
+
+/// The comment that lets a later import change a column's type, if the type can change. Tables store it, so its words must stay.
+pub fn inferred_comment(ty: &str, is_empty: bool) -> Option<String> {
+    let can_widen = INTEGER_TYPES.contains(&ty) || matches!(ty, "real" | "double precision");
+    let column = if is_empty { " for a column that began empty" } else { "" };
+    (can_widen || is_empty && matches!(ty, "text" | "boolean"))
+        .then(|| format!("seriatim import inferred {ty}{column}, and may change it"))
+}
+
+/// Makes the plans anew whose types differ from these columns'. Blocks.
+pub fn read_again(plans: &mut [Plan], options: &ReadOptions, columns: Vec<(String, String)>) -> anyhow::Result<()> {
+    let options = ReadOptions { existing: columns, untyped: Vec::new(), ..options.clone() };
+    for plan in plans {
+        if plan.columns.iter().any(|own| !options.existing.contains(&(own.name.clone(), own.sql_type.clone()))) {
+            *plan = Plan::of(plan.source.clone(), &options)?;
+        }
+    }
+    Ok(())
 }
 
 /// # Errors
@@ -106,16 +136,23 @@ fn chunk_days(plans: &[Plan], time: &str) -> u64 {
 }
 
 /// Columns that take what all of the files have.
-fn widest(plans: &[Plan]) -> Vec<(String, String)> {
-    let mut columns = Vec::<(&str, &str, bool)>::new();
+pub fn widest(plans: &[Plan]) -> Vec<Column> {
+    let mut columns = Vec::<Column>::new();
     for column in plans.iter().flat_map(|plan| &plan.columns) {
-        let own = (column.name.as_str(), column.sql_type.as_str(), column.is_empty);
-        match columns.iter_mut().find(|known| known.0 == own.0) {
+        match columns.iter_mut().find(|known| known.name == column.name) {
             Some(_) if column.is_empty => {}
-            Some((_, ty, false)) => *ty = wider(ty, own.1),
-            Some(empty) => *empty = own,
-            None => columns.push(own),
+            Some(known) if known.is_empty => known.clone_from(column),
+            Some(known) => {
+                known.precision = known.precision.zip(column.precision).map(|(a, b)| a.union(b));
+                known.detected_type = wider(known.detected_type, column.detected_type);
+                if known.sql_type != column.sql_type {
+                    let ty =
+                        known.precision.unwrap_or_default().widen(wider(&known.sql_type, &column.sql_type)).to_owned();
+                    known.sql_type = ty;
+                }
+            }
+            None => columns.push(column.clone()),
         }
     }
-    columns.into_iter().map(|(name, ty, _)| (name.to_owned(), ty.to_owned())).collect()
+    columns
 }

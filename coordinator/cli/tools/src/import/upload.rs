@@ -3,11 +3,14 @@
 //! then loads those rows in one transaction.
 
 use super::connection::{Connection, SqlError, texts};
+use super::existing::Existing;
+use super::fit::Fit;
 use super::input::{BATCH_BYTES, Input, Outline, Row, part_of, read_ahead};
 use super::job::{Destination, Job, LOADED_BEFORE};
 use super::notes::{Notes, WHOLE};
 use super::options::LoadOptions;
-use super::table::{Table, check_columns};
+use super::table::Table;
+use super::type_change;
 use super::write::{BEGIN, Written};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Parser;
@@ -36,7 +39,7 @@ pub struct Request {
     /// As the user has typed them.
     pub flags: String,
     /// The result of [`existing_columns`].
-    pub existing: Vec<(String, String)>,
+    pub existing: Existing,
     pub is_preview: bool,
 }
 
@@ -48,6 +51,7 @@ pub struct Prepared {
     pub rows: Vec<Vec<Option<String>>>,
     /// Of the table, if it is new.
     definition: Option<String>,
+    fit: Fit,
     options: LoadOptions,
     /// The tables of the file. The rows of each are lines of JSON, in a file that is named after its place here.
     inputs: Vec<Outline>,
@@ -70,8 +74,9 @@ impl Request {
 }
 
 /// The names and types of the table's columns, if it exists.
-pub async fn existing_columns(connection: &mut dyn Connection, table: &str) -> anyhow::Result<Vec<(String, String)>> {
-    Table::named(table)?.columns(connection).await
+pub async fn existing_columns(connection: &mut dyn Connection, table: &str) -> anyhow::Result<Existing> {
+    let table = Table::named(table)?;
+    Existing::find(connection, &table).await
 }
 
 impl Prepared {
@@ -104,6 +109,12 @@ impl Prepared {
         }
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_preview) {
             destination.create(connection, definition).await?;
+        }
+        if is_preview {
+            self.report += &self.fit.preview();
+        } else {
+            let changed = type_change::apply(connection, &table, &self.fit.changes).await?;
+            self.report += &(changed + &self.fit.warnings);
         }
         let mut total = Written::default();
         for (place, outline) in std::mem::take(&mut self.inputs).into_iter().enumerate() {
@@ -173,17 +184,19 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
     let flags = flags.map_err(|error| {
         anyhow!("{}", error.to_string().split("\n\n").next().unwrap_or_default().trim_start_matches("error: "))
     })?;
-    let options = ReadOptions { existing: request.existing.clone(), unpacked_bytes_max: Some(BYTES_MAX), ..flags.read };
+    let options = ReadOptions { unpacked_bytes_max: Some(BYTES_MAX), ..request.existing.read_options(&flags.read) };
     let (table, sources) =
         (Table::named(&request.table)?, InputFile::all_in(&dir.join(FILE), &request.name, &options)?);
     let mut plans = sources.into_iter().map(|source| Plan::of(source, &options)).collect::<anyhow::Result<Vec<_>>>()?;
-    let (report, mut definition) = (plans.iter().map(Plan::described).collect(), None);
+    let (report, mut definition, mut fit) = (plans.iter().map(Plan::described).collect(), None, Fit::default());
     match options.existing.is_empty() {
         true => definition = Some(table.definition(&mut plans, &options, &flags.load)?),
-        false => plans.iter().try_for_each(|plan| check_columns(plan, &options.existing))?,
+        false => fit = Fit::of(&table, &request.existing, &mut plans, &options)?,
     }
+    // A preview can compare rows only with a table that has their types already.
+    let needs_rows = !request.is_preview || definition.is_none() && fit.changes.is_empty();
     let (mut inputs, mut bytes) = (Vec::new(), 0);
-    for (place, plan) in plans.iter().enumerate().filter(|_| !request.is_preview || definition.is_none()) {
+    for (place, plan) in plans.iter().enumerate().filter(|_| needs_rows) {
         let mut file = BufWriter::new(File::create(dir.join(place.to_string()))?);
         for record in plan.rows()? {
             let Row { number, line, values } = Row::of(plan, &record?).with_context(|| plan.source.label.clone())?;
@@ -210,7 +223,7 @@ fn prepare(dir: &Path, request: &Request) -> anyhow::Result<Prepared> {
         *value = value.chars().take(PREVIEW_CHARS_MAX).chain(['…']).collect();
     }
     let columns = first.columns.iter().map(|column| (column.name.clone(), column.sql_type.clone())).collect();
-    Ok(Prepared { report, columns, rows, definition, options: flags.load, inputs })
+    Ok(Prepared { report, columns, rows, definition, fit, options: flags.load, inputs })
 }
 
 /// Splits at spaces outside of quotes.

@@ -1,0 +1,140 @@
+//! In InfluxDB, a field can have another type in each shard, but a column has one. The type of an existing column stays, because the
+//! agents write that. Integers join floats, and any other value goes to a column with its type as a suffix.
+
+use super::report::say;
+use super::sender::Route;
+use crate::import::table::Table;
+use anyhow::{bail, ensure};
+use lineprotocol::{KEY, Line, Value};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Of a field's types, the first in this order gets a new column of the field's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Float,
+    Integer,
+    Unsigned,
+    Text,
+    Boolean,
+}
+
+/// What a source has of a measurement.
+#[derive(Default)]
+pub struct Keys {
+    pub fields: BTreeMap<String, BTreeSet<Kind>>,
+    pub tags: BTreeSet<String>,
+}
+
+/// Where the values of a measurement go.
+pub struct Placement {
+    pub route: Route,
+    /// The type of the column of each field that has values of another.
+    conflicts: BTreeMap<String, Kind>,
+    /// The fields that are named like a tag. The server would rename them only in the lines that have the tag.
+    shadowed: BTreeSet<String>,
+}
+
+impl Kind {
+    pub fn of(value: &Value<'_>) -> Kind {
+        match value {
+            Value::Float(_) => Kind::Float,
+            Value::Integer(_) => Kind::Integer,
+            Value::Unsigned(_) => Kind::Unsigned,
+            Value::Text(_) => Kind::Text,
+            Value::Boolean(_) => Kind::Boolean,
+        }
+    }
+
+    /// Takes the names of types in InfluxQL and in SQL.
+    pub fn named(name: &str) -> Kind {
+        match name {
+            "unsigned" | "numeric(20,0)" => Kind::Unsigned,
+            "integer" | "bigint" | "smallint" => Kind::Integer,
+            "boolean" => Kind::Boolean,
+            "float" | "double precision" | "real" => Kind::Float,
+            _ if name.starts_with("numeric") => Kind::Float,
+            _ => Kind::Text,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        ["float", "integer", "unsigned", "text", "boolean"][self as usize]
+    }
+}
+
+impl Placement {
+    /// `columns` are the table's. Says what it has decided.
+    ///
+    /// # Errors
+    /// If a name that it needs is taken.
+    pub fn new(table: &Table, keys: &Keys, columns: &[[String; 2]]) -> anyhow::Result<Placement> {
+        let shadowed: BTreeSet<String> = keys
+            .fields
+            .keys()
+            .filter(|name| keys.tags.contains(*name) || KEY.contains(&name.as_str()))
+            .cloned()
+            .collect();
+        let (mut conflicts, shown) = (BTreeMap::new(), table.sql());
+        let free = |name: String| {
+            ensure!(
+                !keys.fields.contains_key(&name) && !keys.tags.contains(&name),
+                "{shown}: a field needs the column {name}, which another field or a tag has"
+            );
+            Ok(name)
+        };
+        for (name, kinds) in &keys.fields {
+            let column = if shadowed.contains(name) { free(format!("{name}_field"))? } else { name.clone() };
+            let existing = columns.iter().find(|[own, _]| *own == column).map(|[_, ty]| Kind::named(ty));
+            let Some(wanted) = existing.or(kinds.first().copied()) else { continue };
+            for &kind in kinds.iter().filter(|kind| **kind != wanted) {
+                let fate = match (kind, wanted) {
+                    (Kind::Integer | Kind::Unsigned, Kind::Float) => "become floats".to_owned(),
+                    (Kind::Float, Kind::Integer) => {
+                        format!("go to {}, unless they are whole", free(format!("{name}_float"))?)
+                    }
+                    _ => format!("go to {}", free(format!("{name}_{}", kind.name()))?),
+                };
+                say(&format!("{shown}: {column} is of type {}, so its {} values {fate}", wanted.name(), kind.name()));
+                conflicts.insert(name.clone(), wanted);
+            }
+        }
+        Ok(Placement { route: Route::Lines(table.schema.clone()), conflicts, shadowed })
+    }
+
+    /// Converts and renames the line's fields.
+    ///
+    /// # Errors
+    /// For an integer that a float would round.
+    pub fn fit(&self, line: &mut Line<'_>) -> anyhow::Result<()> {
+        for (name, value) in &mut line.fields {
+            let wanted = self.conflicts.get(&**name).copied().unwrap_or(Kind::of(value));
+            let integer = match *value {
+                Value::Integer(number) => Some(i128::from(number)),
+                Value::Unsigned(number) => Some(i128::from(number)),
+                Value::Float(number) => (wanted == Kind::Integer && number.fract() == 0.0).then_some(number as i128),
+                _ => None,
+            };
+            match (integer, wanted) {
+                (Some(number), Kind::Float) if number as f64 as i128 == number => *value = Value::Float(number as f64),
+                (Some(number), Kind::Float) => bail!(
+                    "field {name:?} of {:?} has the integer {number} at {}, which a float would round. Import that time into another database, with --since and --until",
+                    line.measurement,
+                    super::windows::shown(line.time_ns)
+                ),
+                (Some(number), Kind::Integer)
+                    if Kind::of(value) == Kind::Float
+                        && let Ok(number) = i64::try_from(number) =>
+                {
+                    *value = Value::Integer(number)
+                }
+                _ => {}
+            }
+            if Kind::of(value) != wanted {
+                *name = format!("{name}_{}", Kind::of(value).name()).into();
+            } else if self.shadowed.contains(&**name) {
+                *name = format!("{name}_field").into();
+            }
+        }
+        Ok(())
+    }
+}

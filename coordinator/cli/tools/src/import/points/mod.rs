@@ -1,0 +1,115 @@
+//! Copies history from an `influx` server, from its `export`, or from a `prometheus`. The importer is one more agent: the `sender`
+//! posts the points to the HTTP port, so names, types and privileges have their one implementation there.
+//!
+//! A server is read in `windows` of time, through an `endpoint`. `fields` decides where a field of several types goes, and `answer`
+//! reads InfluxDB's JSON. Over SQL, the `target` is checked, and has the notes. The `report` counts.
+//!
+//! Invariants
+//! - A point that is sent again overwrites itself, so any part may be repeated. A table in which it would not is refused.
+//! - A note says that everything before a position is stored. None follows a value that was left out, so a later run names that again.
+//! - Memory depends on the number of measurements and fields, and not on the length of the history.
+
+mod answer;
+mod endpoint;
+mod export;
+mod fields;
+mod influx;
+mod prometheus;
+mod report;
+mod sender;
+mod target;
+mod windows;
+
+use super::{Import, database};
+use anyhow::{bail, ensure};
+use std::ops::Range;
+
+const HEADING: &str = "InfluxDB and Prometheus";
+
+#[derive(Default, PartialEq, clap::Args)]
+pub struct PointOptions {
+    /// Streams exports of InfluxDB, with all their measurements, to --http-url
+    #[arg(long, help_heading = HEADING)]
+    points: bool,
+
+    /// The HTTP port that takes the points, such as `https://db1:8086`, or several separated by commas
+    #[arg(long, value_name = "URL", value_delimiter = ',', help_heading = HEADING)]
+    http_url: Vec<String>,
+
+    /// Leaves out earlier points. The time is in UTC unless it says otherwise
+    #[arg(long, value_name = "TIME", value_parser = windows::parse_ns, help_heading = HEADING)]
+    since: Option<i64>,
+
+    /// Leaves out the points from this time on
+    #[arg(long, value_name = "TIME", value_parser = windows::parse_ns, help_heading = HEADING)]
+    until: Option<i64>,
+
+    /// Copies only the series of Prometheus that this selector matches, such as `{job="node"}`
+    #[arg(long = "match", value_name = "SELECTOR", help_heading = HEADING)]
+    selector: Option<String>,
+
+    /// Removes this label from the series of Prometheus
+    #[arg(long, value_name = "LABEL", help_heading = HEADING)]
+    drop_label: Vec<String>,
+
+    /// The database to take from an export that has several
+    #[arg(long, value_name = "NAME", requires = "points", help_heading = HEADING)]
+    from_database: Option<String>,
+
+    /// The retention policy that goes to the schema `public` [default: the server's default, or `autogen` in an export]
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    default_policy: Option<String>,
+}
+
+impl PointOptions {
+    fn times_ns(&self) -> Range<i64> {
+        self.since.unwrap_or(i64::MIN)..self.until.unwrap_or(i64::MAX)
+    }
+
+    /// The name of a source in the notes. Another selection of it is another import.
+    fn noted(&self, source: &str) -> String {
+        let PointOptions { since, until, selector, drop_label, from_database, default_policy, .. } = self;
+        serde_json::json!([source, since, until, selector, drop_label, from_database, default_policy]).to_string()
+    }
+}
+
+/// # Errors
+/// If another kind of import has these flags.
+pub fn is_meant(args: &Import) -> anyhow::Result<bool> {
+    let is_meant = args.points.points || address(args).is_some_and(|address| !database::is_address(address));
+    ensure!(
+        is_meant || args.points == PointOptions::default(),
+        "--http-url, --since, --until, --match, --drop-label and --default-policy need influxdb://, prometheus:// or --points"
+    );
+    Ok(is_meant)
+}
+
+fn address(args: &Import) -> Option<&str> {
+    args.files.iter().filter(|file| !file.exists()).filter_map(|file| file.to_str()).find(|text| text.contains("://"))
+}
+
+/// # Errors
+/// When it cannot go on, or has left out anything.
+pub async fn run(args: &Import) -> anyhow::Result<()> {
+    let (options, address) = (&args.points, address(args));
+    ensure!(args.table.is_none() && !args.create, "points make their own tables, so leave out --table and --create");
+    ensure!(
+        !(args.follow || args.finish || args.abandon),
+        "only a PostgreSQL can be followed; let the agents write to both systems"
+    );
+    ensure!(
+        args.dry_run || !options.http_url.is_empty(),
+        "--http-url says where the points go; --dry-run writes nothing"
+    );
+    ensure!(!options.times_ns().is_empty(), "--since must be before --until");
+    ensure!(address.is_none() || args.files.len() == 1, "import one server at a time");
+    match address {
+        Some(address) if address.starts_with("prometheus://") => prometheus::run(address, args).await,
+        _ if options.selector.is_some() || !options.drop_label.is_empty() => {
+            bail!("--match and --drop-label need prometheus://")
+        }
+        Some(address) if address.starts_with("influxdb://") => influx::run(address, args).await,
+        Some(_) => bail!("a source begins with postgres://, influxdb:// or prometheus://, and --points takes files"),
+        None => export::run(args).await,
+    }
+}
