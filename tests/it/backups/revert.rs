@@ -116,7 +116,7 @@ async fn settings_and_later_definitions_do_not_change_what_a_revert_means() {
     let tree = "a int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL";
     for (columns, rows, mistake, later, expected) in [
         ("a float8", "(0.3)", "UPDATE t SET a = 0.1::float8 + 0.2", "SET extra_float_digits = 0", Some("(0.3)")),
-        ("a int", "(1), (2)", "DELETE FROM t WHERE a = 1", "ALTER TABLE t ADD b serial", Some("(1,2) (2,1)")),
+        ("a int", "(1), (2)", "DELETE FROM t WHERE a = 1", "ALTER TABLE t ADD b serial", None),
         ("a int", "(1), (2)", "DELETE FROM t WHERE a = 1", "ALTER TABLE t ALTER a TYPE int USING a * 100", None),
         (tree, "(1, NULL), (2, 1)", "DELETE FROM t WHERE a = 1", "SELECT 1", Some("(1,) (2,1)")),
         (tree, "(1, NULL)", "INSERT INTO t VALUES (2, 1), (3, 2)", "SELECT 1", Some("(1,)")),

@@ -12,8 +12,6 @@ const COUNTS: &str =
 /// What one commit has done to one table.
 pub struct Commit<'a> {
     table: &'a TableDef,
-    /// The table as the commit left it.
-    then: &'a TableDef,
     position: Lsn,
     /// The columns that identify a row. Without a key, only all of them do, and several rows may be alike.
     key: Vec<&'a ColumnDef>,
@@ -28,7 +26,7 @@ pub fn name_of(table: &TableDef) -> String {
 }
 
 impl<'a> Commit<'a> {
-    pub fn new(table: &'a TableDef, then: &'a TableDef, position: Lsn) -> Commit<'a> {
+    pub fn new(table: &'a TableDef, position: Lsn) -> Commit<'a> {
         let is_required = |id: &ColumnId| table.column_by_id(*id).is_some_and(|column| !column.nullable);
         let mut keys = table.primary_key().into_iter().chain(table.valid_keys());
         let key = keys.find(|key| key.computed.is_none() && key.columns.iter().all(is_required));
@@ -37,7 +35,7 @@ impl<'a> Commit<'a> {
             key.is_none_or(|key| key.columns.contains(&column.id))
                 || column.source == ColumnSource::Identity { always: true }
         };
-        Commit { table, then, position, key: table.columns.iter().filter(identifies).collect() }
+        Commit { table, position, key: table.columns.iter().filter(identifies).collect() }
     }
 
     /// Gives the numbers of added and of removed rows.
@@ -143,14 +141,8 @@ impl<'a> Commit<'a> {
         image(self.key.iter().copied(), name)
     }
 
-    /// A later column gets its default, unless all older rows were given one value.
     fn written(&self) -> impl Iterator<Item = &ColumnDef> {
-        let known = self
-            .table
-            .columns
-            .iter()
-            .filter(|column| column.missing.is_some() || self.then.column_by_id(column.id).is_some());
-        known.filter(|column| !matches!(column.source, ColumnSource::Computed(_)))
+        self.table.columns.iter().filter(|column| !matches!(column.source, ColumnSource::Computed(_)))
     }
 }
 

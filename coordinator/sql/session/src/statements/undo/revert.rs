@@ -22,7 +22,7 @@ pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result
     let table = table_of(session, &catalog, id)?;
     check_sees_all(session, &catalog, table)?;
     let (then, is_drop) = look_back(session, id, position).await?;
-    let commit = Commit::new(table, then.table_by_id(id).map_or(table, |then| &**then), position);
+    let commit = Commit::new(table, position);
     let counts = rows(session, &commit.counts()).await?.remove(0);
     let [added, removed] = [0, 1].map(|at| counts[at].as_int().unwrap_or_default().unsigned_abs());
     if added + removed == 0 {
@@ -39,8 +39,11 @@ pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result
     if let Some(column) =
         table.columns.iter().find(|it| then.conversions_count(id, it.id) != catalog.conversions_count(id, it.id))
     {
-        return Err(wrong_state(format!("column \"{}\" has been converted since commit {position}", column.name))
-            .hint("Copy rows back from FOR SYSTEM_TIME AS OF, and convert their values."));
+        return Err(wrong_state(format!(
+            "column \"{}\" has been converted or filled since commit {position}",
+            column.name
+        ))
+        .hint("Copy rows back from FOR SYSTEM_TIME AS OF, and convert their values."));
     }
     let [deleted, updated, inserted] = if is_drop {
         // Aggregates still count these rows, so an INSERT would double them.
