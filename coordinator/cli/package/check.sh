@@ -69,7 +69,7 @@ check_wheel() {
 # The image serves as a Debian system. The command is that of the systemd unit.
 check_debian_package() {
     start_container --volume "$out/$name.deb:/seriatim.deb:ro" --env SERIATIM_SUPERUSER_PASSWORD=secret --env PGPASSWORD=secret \
-        "seriatim:$version" sh -ec 'rm /usr/local/bin/seriatim; dpkg --install /seriatim.deb
+        "seriatim:$version" sh -ec 'rm /usr/local/*bin/seriatim; dpkg --install /seriatim.deb
             exec /usr/bin/seriatim embedded --config /etc/seriatim/embedded.toml'
     wait_for pg_isready -p 5433
     expect "the Debian package's binary" "$binary_checksum" "$(inside sh -c 'sha256sum </usr/bin/seriatim')"
