@@ -103,7 +103,7 @@ def a_commit_is_reverted_after_a_confirmation(page: Page, session: Connection) -
     expect(page.locator("#reverted")).to_have_class("good")
     assert session.execute(f"SELECT array_agg(n ORDER BY n) FROM {table}").fetchone() == ([1, 2, 3, 4, 5],)
     look(page, "reverted")
-    page.get_by_role("button", name="Close").click()
+    page.get_by_role("button", name="Close", exact=True).click()
 
 
 def walk(page: Page, session: Connection, binary: str) -> None:
