@@ -74,7 +74,7 @@ impl Index {
             (false, true) => " NULLS FIRST",
             (false, false) => "",
         };
-        Some(format!("{value}{collation}{}{order}", self.class(catalog, at).unwrap_or_default()))
+        Some(format!("{value}{collation}{}{order}", self.class(catalog, table, at).unwrap_or_default()))
     }
 
     pub fn sorting(&self, at: usize) -> Sorting {
@@ -96,7 +96,14 @@ impl Index {
     }
 
     /// The operator class of an item, after a blank.
-    fn class(&self, catalog: &dyn SystemCatalog, at: usize) -> Option<String> {
+    fn class(&self, catalog: &dyn SystemCatalog, table: &TableDef, at: usize) -> Option<String> {
+        // PostgreSQL has no default class for these, so a dump must name the only one.
+        let column = self.columns.get(at).and_then(|(number, ..)| table.columns.get(number.checked_sub(1)?));
+        if self.method() == "gist"
+            && column.is_some_and(|column| matches!(column.ty, types::PgType::Inet | types::PgType::Cidr))
+        {
+            return Some(" inet_ops".to_owned());
+        }
         let name =
             format!("{}_trgm_ops", self.named.as_ref().filter(|index| index.trigram_items.contains(&at))?.method);
         Some(format!(" {}", crate::extensions::qualified(Some(types::Extension::Trigrams), name, catalog)))
