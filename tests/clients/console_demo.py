@@ -9,6 +9,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import console_dashboard
+import console_maps
 import console_mistakes
 import psycopg
 from console import MARKUP, look
@@ -191,6 +192,7 @@ def walk(page, url, session):
     a_dropped_file_is_previewed_and_loaded(page, session)
     promql_is_shown_as_chart_and_table(page, url)
     console_dashboard.walk(page, session)
+    console_maps.walk(page, session)
     alerts_and_rules_show_their_problems(page, session)
     console_mistakes.walk(page, session, sys.argv[1])
     for scheme, width in [("dark", 1280), ("light", 375)]:

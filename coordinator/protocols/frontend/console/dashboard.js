@@ -8,7 +8,7 @@ import { currentSpan, placeholders } from "./range.js";
 import { linkToSaved, syncSaved } from "./saved.js";
 import { ask, ServerError } from "./server.js";
 import { showTable } from "./table.js";
-import { count, isNumber, numberText, timeText } from "./values.js";
+import { count, isNumber, isTime, numberText, timeText } from "./values.js";
 
 /** @import { Fields } from "./links.js" */
 /** @import { Span } from "./range.js" */
@@ -68,7 +68,7 @@ class Panel {
     if (isDrawn) this.#table.replaceChildren();
     else if (value !== null) this.#table.replaceChildren(element("p", { class: "single", title: value }, numberText(value)));
     else showTable(this.#table, result, result.uses_range ? "There is no data in this time range." : "No rows.");
-    const advice = isDrawn && !result.uses_range ? ["Use $from and $to in this query, so that it reads only the time range."] : [];
+    const advice = isDrawn && columns.some(isTime) && !result.uses_range ? ["Use $from and $to in this query, so that it reads only the time range."] : [];
     this.#note.textContent = [...result.notices, ...advice].join(" ");
   }
 }

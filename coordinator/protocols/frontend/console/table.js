@@ -1,6 +1,7 @@
 // Rows as a table, one page at a time.
 
 import { button, element, quiet } from "./elements.js";
+import { isShape, shapeText } from "./shapes.js";
 import { count, hasZone, inChosenZone, isNumber, rounded } from "./values.js";
 
 /** @import { Row, Rows } from "./server.js" */
@@ -9,6 +10,7 @@ import { count, hasZone, inChosenZone, isNumber, rounded } from "./values.js";
 const PAGE_ROWS = 200;
 /** A longer value is shown in full when its reader asks. */
 const VALUE_LENGTH_MAX = 500;
+const SHAPE_LENGTH_MAX = 80;
 
 let showsAllDigits = false;
 
@@ -16,12 +18,20 @@ let showsAllDigits = false;
 const reformat = () => document.querySelectorAll("tbody").forEach((body) => body.dispatchEvent(new Event("reformat")));
 addEventListener("zonechange", reformat);
 
-/** @param {string} value */
-function shortened(value) {
-  if (value.length <= VALUE_LENGTH_MAX) return value;
-  const shown = element("span", {}, `${value.slice(0, VALUE_LENGTH_MAX)}… `);
-  shown.append(button("Show all", () => shown.replaceWith(value), { class: "link" }));
+/** @type {(start: string, whole: () => string) => HTMLElement} */
+function expandable(start, whole) {
+  const shown = element("span", {}, `${start} `);
+  shown.append(button("Show all", () => shown.replaceWith(whole()), { class: "link" }));
   return shown;
+}
+
+/** @param {string} value */
+const shortened = (value) => (value.length <= VALUE_LENGTH_MAX ? value : expandable(`${value.slice(0, VALUE_LENGTH_MAX)}…`, () => value));
+
+/** @param {string} hex */
+function shortenedShape(hex) {
+  const start = shapeText(hex, SHAPE_LENGTH_MAX);
+  return start.length <= SHAPE_LENGTH_MAX ? start : expandable(start, () => shapeText(hex));
 }
 
 /** @type {(page: number, rowsCount: number, turn: (page: number) => void) => HTMLElement} */
@@ -59,7 +69,7 @@ export function showTable(place, { columns, rows }, whenEmpty, formats) {
       rounding.hidden = false;
       if (!showsAllDigits) return element("td", { ...alignments[at], title: value }, rounded(value));
     }
-    const format = formats?.[columns[at].name] ?? shortened;
+    const format = formats?.[columns[at].name] ?? (isShape(columns[at]) ? shortenedShape : shortened);
     return element("td", alignments[at], format(hasZone(columns[at]) ? inChosenZone(value) : value, row));
   };
   const head = element("tr", {}, ...columns.map(({ name, type }, at) => element("th", { ...alignments[at], title: type }, name)));

@@ -15,6 +15,9 @@ export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 export const isLocalTime = () => field("clock").value === "local";
 
 /** @param {Column} column */
+export const isTime = (column) => /^(timestamp|date)/.test(column.type);
+
+/** @param {Column} column */
 export const hasZone = (column) => /^timestamp.* with time zone$/.test(column.type);
 
 /** @param {Column} column */

@@ -2,16 +2,28 @@
 
 import { button, element, quiet } from "../elements.js";
 import { zoomTo } from "../range.js";
+import { isShape } from "../shapes.js";
+import { isTime } from "../values.js";
+import { layersOf } from "./layers.js";
+import { ShapeMap } from "./map.js";
 import { aligned, plot } from "./plot.js";
 import { candleOrder, namesCandles, rightColumns, seriesOf, withGaps } from "./series.js";
 
 /** @import { Span } from "../range.js" */
 /** @import { Answer } from "../server.js" */
 
-const KINDS = { lines: "Lines", bars: "Bars", points: "Points", candles: "Candles", table: "Table only" };
+const PLOTS = { lines: "Lines", bars: "Bars", points: "Points", candles: "Candles" };
+/** A map is so many times higher than a plot, because it cannot be stretched to the width. */
+const MAP_HEIGHT_FACTOR = 1.4;
+
+/** @type {(result: Answer, hasSeries: boolean) => Record<string, string>} The kinds of chart that suit a result, with their names. */
+function kindsFor({ columns, rows }, hasSeries) {
+  const hasShapes = columns.some((column, at) => isShape(column) && rows.some((row) => row[at] !== null));
+  return { ...(hasShapes && columns.some(isTime) && { tracks: "Tracks" }), ...(hasShapes && { map: "Map" }), ...(hasSeries && PLOTS), table: "Table only" };
+}
 
 export class Chart {
-  /** A key of `KINDS`. With any other text, the result's columns decide. */
+  /** A key of `kindsFor`. With any other text, the result's columns decide. */
   #kind = "";
   /** @type {{text: string, columns?: string, names?: string[]}} The query that the kind and the axes were chosen for. */
   #query = { text: "" };
@@ -21,6 +33,8 @@ export class Chart {
   #sides = new Map();
   /** @type {{layout: string, drawn: ReturnType<typeof plot>} | null} */
   #shown = null;
+  /** @type {ShapeMap | null} */
+  #map = null;
 
   /**
    * @param {HTMLElement} figure
@@ -51,7 +65,7 @@ export class Chart {
   }
 
   clear() {
-    this.#shown = null;
+    this.#shown = this.#map = null;
     this.#figure.replaceChildren();
   }
 
@@ -64,13 +78,17 @@ export class Chart {
   show(text, result, span) {
     const { series: all, isPartial, hasZone } = seriesOf(result);
     this.#follow(text, JSON.stringify(result.columns), all.map(({ name }) => name));
-    const isChosen = Object.hasOwn(KINDS, this.#kind);
-    if (!all.some(({ points }) => points.filter(([, value]) => value !== null).length > (isChosen ? 0 : 1))) {
+    const kinds = kindsFor(result, all.some(({ points }) => points.filter(([, value]) => value !== null).length > (this.#kind ? 0 : 1)));
+    const [first] = Object.keys(kinds);
+    if (first === "table") {
       this.clear();
       return false;
     }
+    const wanted = Object.hasOwn(kinds, this.#kind) ? this.#kind : first === "lines" && namesCandles(result) ? "candles" : first;
+    const redraw = () => this.show(text, result, span);
+    if (wanted === "tracks" || wanted === "map") return this.#showMap(result, wanted === "tracks", this.#controls(kinds, wanted, [], true, redraw));
+    this.#map = null;
     const candles = candleOrder(all, result);
-    const wanted = isChosen ? this.#kind : namesCandles(result) ? "candles" : "lines";
     const kind = wanted === "candles" && !candles ? "lines" : wanted;
     const series = kind === "table" ? [] : (kind === "candles" && candles) || all;
     const [right, fixed] = [rightColumns(series), kind === "candles" ? 4 : 0];
@@ -78,7 +96,7 @@ export class Chart {
       const title = result.columns[column].name;
       return { name, title, isRight: at >= fixed && (this.#sides.get(title) ?? right.has(column)) };
     });
-    const isInSpan = !span || all.some(({ points }) => points.some(([time]) => time >= span.from && time <= span.to));
+    const isInSpan = !span || !all.length || all.some(({ points }) => points.some(([time]) => time >= span.from && time <= span.to));
     const hasRepeats = series.some(({ points }) => points.some(([time], at) => time === points[at - 1]?.[0]));
     const notes = [
       kind !== wanted && "Candles need four columns of numbers: open, high, low and close.",
@@ -89,7 +107,7 @@ export class Chart {
     const layout = JSON.stringify([kind, lines, hasZone, notes]);
     if (this.#shown?.layout !== layout) {
       const place = element("div", {});
-      const controls = this.#options.kindChanged ? this.#controls(wanted, lines.slice(fixed), !span && kind !== "table", () => this.show(text, result, span)) : [];
+      const controls = this.#controls(kinds, wanted, lines.slice(fixed), !span && kind !== "table", redraw);
       this.#figure.replaceChildren(place, element("figcaption", {}, ...controls, quiet(notes.join(" "))));
       this.#shown = kind === "table" ? null : { layout, drawn: plot(place, lines, { height: this.#options.height, kind, hasZone, zoom: span && zoomTo }) };
     }
@@ -100,9 +118,21 @@ export class Chart {
     return this.#shown !== null;
   }
 
-  /** @type {(kind: string, lines: {title: string, isRight: boolean}[], hasOwnZoom: boolean, redraw: () => void) => (Node | string)[]} */
-  #controls(kind, lines, hasOwnZoom, redraw) {
-    const kinds = element("select", { "aria-label": "Kind of chart" }, ...Object.entries(KINDS).map(([key, name]) => new Option(name, key, false, key === kind)));
+  /** @type {(result: Answer, hasTracks: boolean, controls: (Node | string)[]) => boolean} */
+  #showMap(result, hasTracks, controls) {
+    const shapes = layersOf(result, hasTracks);
+    this.#shown = null;
+    const map = (this.#map = shapes.layers.length ? (this.#map ?? new ShapeMap(MAP_HEIGHT_FACTOR * this.#options.height)) : null);
+    const note = shapes.notes.join(" ") || (map ? "" : "All shapes are empty.");
+    this.#figure.replaceChildren(map?.element ?? "", element("figcaption", {}, ...controls, quiet(note)));
+    map?.update(shapes, result.columns);
+    return map !== null;
+  }
+
+  /** @type {(offered: Record<string, string>, kind: string, lines: {title: string, isRight: boolean}[], hasOwnZoom: boolean, redraw: () => void) => (Node | string)[]} */
+  #controls(offered, kind, lines, hasOwnZoom, redraw) {
+    if (!this.#options.kindChanged) return [];
+    const kinds = element("select", { "aria-label": "Kind of chart" }, ...Object.entries(offered).map(([key, name]) => new Option(name, key, false, key === kind)));
     kinds.onchange = () => {
       this.#kind = kinds.value;
       redraw();
@@ -118,7 +148,8 @@ export class Chart {
       };
       return element("label", {}, box, ` ${title}`);
     });
-    const zoom = [button("Zoom in", () => this.#shown?.drawn.zoomIn()), button("Reset zoom", () => this.#shown?.drawn.reset())];
+    const drawn = () => this.#map ?? this.#shown?.drawn;
+    const zoom = [button("Zoom in", () => drawn()?.zoomIn()), button("Reset zoom", () => drawn()?.reset())];
     return [kinds, ...(hasOwnZoom ? zoom : []), ...(sides.length > 1 || lines[0]?.isRight ? ["Right axis:", ...sides] : [])];
   }
 }

@@ -11,16 +11,19 @@ const DAY_SECONDS = 86400;
 const FILLED = 0.75;
 /** In this mode of uPlot, a gap also covers the times within it that only other lines have. */
 const EXPAND_NULLS = 2;
-const darkScheme = matchMedia("(prefers-color-scheme: dark)");
+export const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
 /** @param {string} colour A canvas does not know the page's variables. */
-const themed = (colour) => colour.replace(/var\((.*?)\)/, (_, name) => getComputedStyle(document.documentElement).getPropertyValue(name));
+export const themed = (colour) => colour.replace(/var\((.*?)\)/, (_, name) => getComputedStyle(document.documentElement).getPropertyValue(name));
+
+/** @param {number} number */
+export function seriesColour(number) {
+  const [hue, round] = [HUES[number % HUES.length], Math.floor(number / HUES.length)];
+  return `hsl(${hue + 14 * round} ${75 - 22 * round}% var(--shade))`;
+}
 
 /** @type {(kind: string, lines: {isRight?: boolean}[], number: number) => string} */
-function colourOf(kind, lines, number) {
-  const [hue, round] = [HUES[number % HUES.length], Math.floor(number / HUES.length)];
-  return kind === "candles" && lines[number].isRight ? "var(--line)" : `hsl(${hue + 14 * round} ${75 - 22 * round}% var(--shade))`;
-}
+const colourOf = (kind, lines, number) => (kind === "candles" && lines[number].isRight ? "var(--line)" : seriesColour(number));
 
 /** @type {(series: Point[][], step?: number) => uPlot.AlignedData} A line is interrupted between points that are more than a step apart. */
 export function aligned(series, step = Infinity) {

@@ -1,12 +1,13 @@
 // A result as lines over time: one for each column of numbers and each combination of the other columns.
 
-import { hasZone, isNumber, seconds } from "../values.js";
+import { isShape } from "../shapes.js";
+import { hasZone, isNumber, isTime, seconds } from "../values.js";
 
 /** @import { Rows } from "../server.js" */
 /** @typedef {{name: string, column: number, points: [number, number | null][]}} Series */
 
 const PRICES = ["open", "high", "low", "close"];
-const SERIES_MAX = 24;
+export const SERIES_MAX = 24;
 /** Columns get separate axes when their values differ by more than this factor. */
 const AXIS_FACTOR = 10;
 /** A distance between two times is compared with this many on each side, because a sensor may change its pace. */
@@ -23,7 +24,7 @@ const GAP_FACTORS = { regular: 1.75, irregular: 6 };
  */
 function drawnColumns({ columns, rows }, time) {
   const numbers = [...columns.keys()].filter((at) => isNumber(columns[at]));
-  const mayBeId = numbers.length > 1 && numbers.length === columns.length - 1 && /int/.test(columns[numbers[0]].type);
+  const mayBeId = numbers.length > 1 && numbers.length === columns.filter((column) => !isShape(column)).length - 1 && /int/.test(columns[numbers[0]].type);
   /** @param {number} at */
   const repeats = (at) => new Set(rows.map((row) => row[at])).size <= rows.length / 2;
   return mayBeId && repeats(time) && repeats(numbers[0]) ? numbers.slice(1) : numbers;
@@ -31,15 +32,16 @@ function drawnColumns({ columns, rows }, time) {
 
 /** @param {Rows} result */
 export function seriesOf({ columns, rows }) {
-  const time = columns.findIndex((column) => /^(timestamp|date)/.test(column.type));
+  const time = columns.findIndex(isTime);
   const drawn = time < 0 ? [] : drawnColumns({ columns, rows }, time);
+  const isLabel = columns.map((column, at) => at !== time && !drawn.includes(at) && !isShape(column));
   /** @type {Map<string, Series[]>} */
   const groups = new Map();
   let isPartial = drawn.length > SERIES_MAX;
   for (const row of drawn.length ? rows : []) {
     const moment = seconds(row[time]);
     if (Number.isNaN(moment)) continue;
-    const labels = row.filter((_, at) => at !== time && !drawn.includes(at));
+    const labels = row.filter((_, at) => isLabel[at]);
     const key = JSON.stringify(labels);
     if (!groups.has(key) && (groups.size === 0 || (groups.size + 1) * drawn.length <= SERIES_MAX)) {
       /** @param {number} at */
