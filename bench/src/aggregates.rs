@@ -15,8 +15,8 @@ const HOSTS: i32 = 1000;
 const STEP_US: i64 = 300_000_000;
 const STEPS_PER_DAY: i64 = 288;
 const RUNS: usize = 21;
-/// Even, so that the two tables end in their first order.
-const COPIES: i64 = 200;
+/// Days that are copied into each of two tables.
+const COPIES_MAX: i64 = 200;
 
 const HOURLY: &str = "SELECT time_bucket('1 hour', time) AS hour, host, avg(usage), max(usage) FROM cpu";
 const DAILY: &str = "SELECT time_bucket('1 day', time) AS day, host, avg(usage), max(usage) FROM cpu";
@@ -51,7 +51,7 @@ pub async fn run(args: &AggregatesArgs) -> Result<()> {
     refreshes(&client, days).await?;
     copy(&client, "cpu", days * STEPS_PER_DAY, STEPS_PER_DAY / 24).await?;
     queries(&client).await?;
-    copies(&client).await
+    copies(&client, days.min(COPIES_MAX)).await
 }
 
 async fn refreshes(client: &Client, days: i64) -> Result<()> {
@@ -106,14 +106,15 @@ async fn queries(client: &Client) -> Result<()> {
 }
 
 /// Into two tables that differ by the aggregate alone. In turn, so that what else the machine does hits both.
-async fn copies(client: &Client) -> Result<()> {
+async fn copies(client: &Client, days: i64) -> Result<()> {
     let mut tables = [("plain", Vec::new()), ("aggregated", Vec::new())];
     for (table, _) in &tables {
         create_table(client, table).await?;
         copy(client, table, 0, STEPS_PER_DAY).await?;
     }
     client.batch_execute(&create_aggregate("of_aggregated", &HOURLY.replace("cpu", "aggregated"))).await?;
-    for day in 1..=COPIES {
+    // After an even number of days, the tables are in their first order.
+    for day in 1..=days - days % 2 {
         for (table, times_ms) in &mut tables {
             times_ms.push(copy(client, table, day * STEPS_PER_DAY, STEPS_PER_DAY).await?);
         }

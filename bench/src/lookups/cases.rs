@@ -178,6 +178,28 @@ pub const JOINS: Tables = Tables {
     ..DEFAULT
 };
 
+/// Each line names a job of its own. The jobs that are asked for are scattered over the table.
+pub const LOGS: Tables = Tables {
+    create: "CREATE TABLE journal (time timestamptz NOT NULL, line text)",
+    hypertable: Some(("journal", "7 days")),
+    is_plain_on_postgres: true,
+    fill: "INSERT INTO journal SELECT to_timestamp(i / 10), 'worker' || i % 200
+                || CASE i % 7 WHEN 0 THEN ' has cancelled job' ELSE ' has finished job' END
+                || i::bigint * 48271 % :size || ' after ' || i % 997 || ' ms'
+            FROM generate_series(1, :size) i;
+        CREATE INDEX ON journal USING gin (to_tsvector('english', line))",
+    size: 1_000_000,
+    shows_growth: false,
+    flags: SEALED,
+    queries: &[(
+        "a rare word in indexed log lines",
+        Varying(|run| {
+            let word = format!("to_tsquery('english', 'job{run}')");
+            format!("SELECT * FROM journal WHERE to_tsvector('english', line) @@ {word} ORDER BY time")
+        }),
+    )],
+};
+
 pub const SHORT: Tables = Tables {
     create: "CREATE TABLE stock (id integer PRIMARY KEY, pieces integer)",
     fill: "INSERT INTO stock SELECT i, 7 * i FROM generate_series(1, :size) i",

@@ -21,6 +21,8 @@ use tokio_postgres::{Client, SimpleQueryMessage, Statement};
 const WARM_RUNS: u32 = 3;
 /// Bounds the answers that are kept.
 const RUNS_MAX: u32 = 100_000;
+/// After a load, there is one wait for an idle server for so many rows.
+const WAIT_ROWS: u32 = 1_000_000;
 const DROP_SCHEMA: &str = "DROP SCHEMA IF EXISTS bench_lookups CASCADE";
 
 #[derive(Parser)]
@@ -38,6 +40,9 @@ pub struct LookupsArgs {
     /// Seconds for which a statement is repeated at most.
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u64).range(1..))]
     seconds: u64,
+    /// Lines of the case `logs`.
+    #[arg(long, default_value_t = cases::LOGS.size, value_parser = value_parser!(u32).range(100_000..=1_000_000_000))]
+    log_lines: u32,
     #[command(flatten)]
     place: PlaceArgs,
 }
@@ -49,19 +54,21 @@ enum Case {
     Queue,
     Chunks,
     Joins,
+    Logs,
     Short,
     Pgbench,
 }
 
 impl Case {
-    fn tables(self) -> Option<&'static Tables> {
+    fn tables(self, args: &LookupsArgs) -> Option<Tables> {
         match self {
-            Case::Pages => Some(&cases::PAGES),
-            Case::Keys => Some(&cases::KEYS),
-            Case::Queue => Some(&cases::QUEUE),
-            Case::Chunks => Some(&cases::CHUNKS),
-            Case::Joins => Some(&cases::JOINS),
-            Case::Short => Some(&cases::SHORT),
+            Case::Pages => Some(cases::PAGES),
+            Case::Keys => Some(cases::KEYS),
+            Case::Queue => Some(cases::QUEUE),
+            Case::Chunks => Some(cases::CHUNKS),
+            Case::Joins => Some(cases::JOINS),
+            Case::Logs => Some(Tables { size: args.log_lines, ..cases::LOGS }),
+            Case::Short => Some(cases::SHORT),
             Case::Pgbench => None,
         }
     }
@@ -78,9 +85,9 @@ pub async fn run(args: &LookupsArgs) -> Result<()> {
     println!("|---|---:|---:|---:|---:|---:|");
     let mut failed = Vec::new();
     for case in cases {
-        let outcome = match (case, case.tables()) {
+        let outcome = match (case, case.tables(args)) {
             (Case::Short, _) => short(args).await,
-            (_, Some(tables)) => compare(args, tables).await,
+            (_, Some(tables)) => compare(args, &tables).await,
             (_, None) => pgbench(args).await,
         };
         failed.extend(outcome.err().map(|error| format!("{case:?}: {error:#}")));
@@ -102,11 +109,11 @@ async fn compare(args: &LookupsArgs, tables: &Tables) -> Result<()> {
 async fn compare_binaries(args: &LookupsArgs, binaries: [&Path; 2], cases: &[Case]) -> Result<()> {
     paired::print_header(SIDES);
     let mut all = Vec::new();
-    for tables in cases.iter().filter_map(|case| case.tables()) {
+    for tables in cases.iter().filter_map(|case| case.tables(args)) {
         let flags = [&["--memory", "2GiB"], tables.flags].concat();
         let pair = Pair::start(binaries, &args.place.scratch, Mode::Embedded, &flags).await?;
         let sessions = [Session::open(&pair.clusters[0]).await?, Session::open(&pair.clusters[1]).await?];
-        futures::try_join!(sessions[0].load(tables, tables.size), sessions[1].load(tables, tables.size))?;
+        futures::try_join!(sessions[0].load(&tables, tables.size), sessions[1].load(&tables, tables.size))?;
         for (name, query) in tables.queries {
             let mut prepared = [None, None];
             let work = async |Run { side, number, .. }| {
@@ -224,7 +231,11 @@ impl Session {
         for step in [DROP_SCHEMA, schema, tables.create, &by_time, &fill, "VACUUM ANALYZE"] {
             self.client.batch_execute(step).await.with_context(|| step.to_owned())?;
         }
-        until_idle(&self.ids).await
+        // Our indexes are built in the background, which can outlast one wait.
+        for _ in 0..size.div_ceil(WAIT_ROWS) {
+            until_idle(&self.ids).await?;
+        }
+        Ok(())
     }
 
     /// `work` gets the number of the run.

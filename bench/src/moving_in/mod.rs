@@ -1,11 +1,13 @@
 //! Imports history from each `source` into three servers, and compares it with the same values as agents have written them.
+//!
+//! An undisturbed import of a tenth of the history gives the speed. Processes are killed during the import of the whole.
 
 mod source;
 
 use crate::answers::{Row, answer, difference};
 use crate::args::PlaceArgs;
 use crate::cluster::peak_mib;
-use crate::load::{connect, retry};
+use crate::load::{connect, retry, value};
 use crate::process::Process;
 use crate::servers::{Server, Servers, VOTERS};
 use crate::side_by_side::{mean_ms, print_header, print_row};
@@ -39,29 +41,27 @@ pub async fn run(args: &MovingInArgs) -> Result<()> {
     let (place, steps) = (&args.place, args.values / STEP_VALUES);
     for &kind in &args.sources {
         let mut servers = Servers::start(&place.binary()?, &place.scratch, VOTERS).await?;
-        kind.write(servers.all[0].http_addr, steps).await?;
+        print_header(&format!("{kind:?}, {} values", steps * STEP_VALUES), &["import", "reference"]);
+        let tenth = Source::filled(kind, &place.scratch, steps / 10).await?;
+        let sending_s = tenth.sending_s(steps / 10).await?;
+        let (mut command, started) = (importer(place, &servers, &tenth, "tenth").await?, Instant::now());
+        let tenth_mib = finish(Process::spawn(&mut command)?).await?;
+        let tenth_s = started.elapsed().as_secs_f64();
+        print_row("seconds for a tenth of the history, beside the source's sending", &[tenth_s, sending_s]);
+        drop(tenth);
+
+        let agents = kind.write(servers.all[0].http_addr, steps);
+        let (mut source, ()) = futures::try_join!(Source::filled(kind, &place.scratch, steps), agents)?;
         let expected = digest(&servers, kind, AGENTS).await?;
         ensure!(expected[0][0] == Some((steps * STEP_VALUES).to_string()), "the agents have stored {expected:?}");
 
-        let tenth = Source::filled(kind, &place.scratch, steps / 10).await?;
-        let (_, tenth_mib) = finish(Process::spawn(&mut importer(place, &servers, &tenth, "tenth").await?)?).await?;
-        drop(tenth);
-        let mut source = Source::filled(kind, &place.scratch, steps).await?;
-        servers.until_settled().await?;
-        let sending_s = source.sending_s(steps).await?;
-        let (time, mib) = finish(Process::spawn(&mut importer(place, &servers, &source, "whole").await?)?).await?;
+        let (command, started) = (importer(place, &servers, &source, "whole").await?, Instant::now());
+        let mib = import_with_kills(command, &mut servers, &mut source, kind, steps).await?;
+        print_row("seconds for all of it with kills, beside the tenth", &[started.elapsed().as_secs_f64(), tenth_s]);
+        print_row("peak memory in MiB, beside the tenth", &[mib as f64, tenth_mib as f64]);
         ensure!(digest(&servers, kind, "whole").await? == expected, "the imported values differ");
-
-        print_header(&format!("{kind:?}, {} values", steps * STEP_VALUES), &["import", "reference"]);
-        print_row("seconds, beside the source's sending", &[time.as_secs_f64(), sending_s]);
-        print_row("peak memory in MiB, beside a tenth of the history", &[mib as f64, tenth_mib as f64]);
         servers.until_settled().await?;
         time_queries(&servers, kind, steps).await?;
-
-        let command = importer(place, &servers, &source, "killed").await?;
-        let disturbed = import_with_kills(command, &mut servers, &mut source, time / 5).await?;
-        ensure!(digest(&servers, kind, "killed").await? == expected, "the values differ after the kills");
-        print_row("seconds with kills, beside those without", &[disturbed.as_secs_f64(), time.as_secs_f64()]);
     }
     Ok(())
 }
@@ -77,40 +77,58 @@ async fn importer(place: &PlaceArgs, servers: &Servers, source: &Source, databas
     Ok(command)
 }
 
-/// Returns how long the importer still ran, and its peak memory in MiB.
-async fn finish(mut importer: Process) -> Result<(Duration, u64)> {
-    let (started, mut mib) = (Instant::now(), 0_u64);
+/// Waits for the importer, and returns its peak memory in MiB.
+async fn finish(mut importer: Process) -> Result<u64> {
+    let mut mib = 0_u64;
     loop {
         mib = mib.max(peak_mib(importer.0.id()));
         if let Some(status) = importer.0.try_wait()? {
             ensure!(status.success(), "the import has failed");
-            return Ok((started.elapsed(), mib));
+            return Ok(mib);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Kills and restarts the importer, the source and the leader, each after a `pause`.
+/// Kills and restarts the importer, the source and the leader. Returns the peak memory of the second importer in MiB.
 async fn import_with_kills(
     mut command: Command,
     servers: &mut Servers,
     source: &mut Source,
-    pause: Duration,
-) -> Result<Duration> {
-    let started = Instant::now();
+    kind: Kind,
+    steps: u64,
+) -> Result<u64> {
+    let (client, (table, columns)) = (session(servers, "whole").await?, kind.table());
+    let rows_count = steps * STEP_VALUES / columns.len() as u64;
     let mut importer = Process::spawn(&mut command)?;
-    tokio::time::sleep(pause).await;
+    // This kill comes early, so that the second importer reads nearly all of the history.
+    until_stored(&mut importer, &client, table, rows_count / 50).await?;
     importer.kill();
     importer = Process::spawn(&mut command)?;
-    tokio::time::sleep(pause).await;
+    until_stored(&mut importer, &client, table, rows_count / 5).await?;
     source.restart().await?;
-    tokio::time::sleep(pause).await;
+    until_stored(&mut importer, &client, table, rows_count / 2).await?;
     let leader = servers.leader().await?;
     servers.all[leader].process.kill();
-    ensure!(importer.0.try_wait()?.is_none(), "the import ended before the last kill; raise --values");
     servers.all[leader].start_again()?;
-    finish(importer).await?;
-    Ok(started.elapsed())
+    finish(importer).await
+}
+
+/// Waits until the table has so many rows, and fails unless the importer is still running then.
+async fn until_stored(importer: &mut Process, client: &Client, table: &str, rows_count: u64) -> Result<()> {
+    let query = format!("SELECT count(*) >= {rows_count} FROM {table}");
+    loop {
+        // The query fails until the table is there.
+        let is_stored = value(client, &query).await.is_ok_and(|answer| answer == "t");
+        ensure!(
+            importer.0.try_wait()?.is_none(),
+            "the import ended before the last kill; unless it failed, raise --values"
+        );
+        if is_stored {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 async fn session(servers: &Servers, database: &str) -> Result<Client> {
