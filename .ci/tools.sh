@@ -9,11 +9,12 @@ fi
 
 clients=(postgres python node java ruby chromium iproute prometheus victoriametrics alertmanager pgbouncer influxdb)
 tools_of_gate=("${clients[@]}" console checkers)
-tools_of_long=(readers postgres18 containers linters)
+tools_of_long=(readers postgres18 postgis containers linters)
 
 console=coordinator/protocols/frontend/console
 alertmanager_templates=/usr/share/prometheus/alertmanager
 postgres18="${SERIATIM_POSTGRES18:-$CARGO_TARGET_DIR/postgres18/bin}"
+postgis="${SERIATIM_POSTGIS:-$CARGO_TARGET_DIR/postgis/bin}"
 mdbook_version=0.5.2
 cargo_deny_version=0.19.0
 
@@ -33,6 +34,7 @@ has_console() { is_installed_from "$console/package-lock.json" console && hash n
 has_checkers() { [[ "$(mdbook --version)" == *"$mdbook_version" && "$(cargo-deny --version)" == *"$cargo_deny_version" ]]; }
 has_readers() { is_installed_from .ci/requirements-readers.txt old-python && [ -x "$SERIATIM_OLD_PYTHON" ] && hash java; }
 has_postgres18() { [ -x "$postgres18/initdb" ]; }
+has_postgis() { [ -x "$postgis/initdb" ]; }
 has_containers() { hash buildah debootstrap podman runc ip && python3 -c 'import ensurepip'; }
 has_linters() { PATH="$CARGO_TARGET_DIR/linters/bin:$PATH" hash actionlint shellcheck; }
 

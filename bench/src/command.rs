@@ -11,6 +11,7 @@ use crate::folder::{FolderArgs, TpchArgs};
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
 use crate::moving_in::MovingInArgs;
+use crate::positions::PositionsArgs;
 use crate::rules::RulesArgs;
 use crate::shortcuts::ShortcutsArgs;
 use crate::tiers::TiersArgs;
@@ -65,6 +66,8 @@ pub enum Command {
     Aggregates(AggregatesArgs),
     /// As-of joins of trades with quotes.
     Ticks(EventsArgs),
+    /// Positions against fences, their stored size, and exact search in vectors, beside PostGIS and pgvector.
+    Positions(PositionsArgs),
     /// Ingest by line protocol.
     Lines(LinesArgs),
     /// `seriatim import` of rows that span one day and 400 days, for the first time and again.

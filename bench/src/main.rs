@@ -7,6 +7,7 @@
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
 //! `application` keeps weeks of readings, and asks for another series each time. `moving-in` imports from InfluxDB and Prometheus.
+//! `positions` joins positions with fences, and searches vectors.
 //! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
@@ -41,6 +42,7 @@ mod moving_in;
 mod paired;
 mod peers;
 mod pgbench;
+mod positions;
 mod process;
 mod profile;
 mod replicas;
@@ -81,6 +83,7 @@ async fn main() -> Result<()> {
         Command::Shortcuts(args) => shortcuts::run(&args).await,
         Command::Metrics(args) => metrics::run(&args).await,
         Command::Rules(args) => rules::run(&args).await,
+        Command::Positions(args) => positions::run(&args).await,
         Command::Lines(args) => lines::run(&args).await,
         Command::Import(args) => import::run(&args).await,
         Command::MovingIn(args) => moving_in::run(&args).await,

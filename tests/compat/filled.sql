@@ -391,3 +391,14 @@ INSERT INTO log_input VALUES ('two disks failed');
 -- > SELECT jobname, schedule, command FROM cron.job
 CREATE EXTENSION pg_cron;
 SELECT cron.schedule('leap', '0 0 29 2 *', 'SELECT 1');
+-- Shapes and vectors.
+-- > SELECT ST_AsEWKT(place), ST_AsText(region), bounds, embedding FROM sightings
+-- > SELECT * FROM near_sightings
+-- > SELECT type, srid FROM geometry_columns WHERE f_table_name = 'sightings'
+CREATE EXTENSION postgis;
+CREATE EXTENSION vector;
+CREATE TABLE sightings (place geometry(PointZ, 4326), region geography(Polygon), bounds box2d, embedding vector(2));
+CREATE INDEX ON sightings USING gist (place);
+CREATE INDEX ON sightings USING hnsw (embedding vector_l2_ops);
+INSERT INTO sightings VALUES ('POINT(1 2 3)', 'POLYGON((0 0,5 0,0 5,0 0))', 'BOX(0 0,5 5)', '[3,4]');
+CREATE VIEW near_sightings AS SELECT embedding <-> '[0,0]' AS gap FROM sightings WHERE ST_DWithin(place::geography, region, 10);

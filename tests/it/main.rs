@@ -59,6 +59,7 @@ mod mixed_load;
 mod monitoring;
 mod own_sql;
 mod pgbench;
+mod positions;
 mod psql;
 mod queries;
 mod readers;

@@ -61,7 +61,11 @@ pub mod runtime {
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load" | "applications") => LONG_RUN_MAX,
                 Some("soak") if !name.contains("::small_") => LONG_RUN_MAX,
-                Some("differential" | "histories") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,
+                Some("differential" | "histories" | "positions")
+                    if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) =>
+                {
+                    LONG_RUN_MAX
+                }
                 Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,
             };

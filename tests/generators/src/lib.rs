@@ -16,6 +16,7 @@ pub mod nesting;
 pub mod pipelines;
 pub mod rows;
 pub mod sessions;
+pub mod shapes;
 pub mod shrink;
 pub mod specs;
 pub mod text_search;

@@ -72,7 +72,7 @@ pub const QUESTIONS: [&str; 16] = [
     "SELECT relation::text, types::text, routine::text, space::text FROM watched ORDER BY 1",
 ];
 
-async fn dumped(host: &str, port: u16, database: &str) -> String {
+pub async fn dumped(host: &str, port: u16, database: &str) -> String {
     let mut command = Command::new("pg_dump");
     command.args(["-h", host, "-p", &port.to_string(), "-U", "postgres", database]);
     command.env("PGTZ", "UTC").env("LC_ALL", "C.UTF-8").env_remove("PGPASSWORD");
@@ -82,7 +82,7 @@ async fn dumped(host: &str, port: u16, database: &str) -> String {
     text(&output.stdout).lines().filter(|line| !line.contains("restrict")).map(|line| format!("{line}\n")).collect()
 }
 
-async fn restored(cluster: &Cluster, database: &str, dump: &str) {
+pub async fn restored(cluster: &Cluster, database: &str, dump: &str) {
     cluster.connect().await.run(&format!("CREATE DATABASE {database}")).await;
     let output = psql(cluster, database, &["-v", "ON_ERROR_STOP=1"], dump).await;
     assert!(output.status.success(), "{}", text(&output.stderr));

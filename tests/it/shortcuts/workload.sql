@@ -1,4 +1,5 @@
 -- Statements that between them take every shortcut of SQL. They are separated by empty lines, and those after the tables run five times.
+CREATE EXTENSION postgis;
 CREATE TABLE sites (site integer PRIMARY KEY, region text);
 CREATE TABLE devices (id text PRIMARY KEY, site integer REFERENCES sites, uses integer CHECK (uses >= 0));
 CREATE TABLE counters (id integer PRIMARY KEY, n integer);
@@ -43,6 +44,8 @@ WITH sums AS (SELECT device, sum(value) FROM readings GROUP BY 1) SELECT device 
 SELECT count(*) FROM (SELECT generate_series(site, 2000) n FROM sites) many JOIN readings ON value = n WHERE value < 3000
 
 SELECT count(*) FROM readings JOIN sites ON value BETWEEN site * 10 AND site * 10 + 2
+
+SELECT count(*) FROM readings JOIN sites ON ST_DWithin(ST_Point(0, value), ST_Point(1, site * 10), 2) WHERE value < 300
 
 WITH RECURSIVE r (n) AS (SELECT 0 UNION ALL SELECT site FROM r JOIN sites ON site = n + 3) SELECT sum(n) FROM r
 

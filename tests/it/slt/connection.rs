@@ -97,6 +97,7 @@ const ONCE: &[&str] = &[
     "setval",
     " into ",
     "testfunc(",
+    "addgeometrycolumn",
 ];
 
 impl Connection {

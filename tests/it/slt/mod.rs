@@ -22,8 +22,17 @@ use tokio_postgres::Config;
 const SCRIPTS_AT_ONCE: usize = 3;
 
 /// The scripts that the gate also runs on three processes. They send the main kinds of plans and writes over the wire.
-const SAMPLE: [&str; 8] =
-    ["aggregates", "alter", "joins", "transactions", "ts_hypertables", "ts_last_point", "upsert", "window"];
+const SAMPLE: [&str; 9] = [
+    "aggregates",
+    "alter",
+    "joins",
+    "transactions",
+    "ts_hypertables",
+    "ts_last_point",
+    "ts_positions",
+    "upsert",
+    "window",
+];
 
 /// A script with this comment does not run on TimescaleDB. The reason follows it.
 const ONLY_OURS: &str = "# Only on Seriatim: ";
@@ -120,22 +129,27 @@ async fn scripts_about_joins_embedded_with_shuffles() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn scripts_on_postgres() {
-    check_on_postgres(false).await;
+    check_on_postgres(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs PostgreSQL 18: set SERIATIM_REFERENCE"]
 async fn newer_scripts_on_postgres() {
-    check_on_postgres(true).await;
+    check_on_postgres(Some("pg18_")).await;
 }
 
-/// The newer scripts are named `pg18_*.slt`.
-async fn check_on_postgres(are_newer: bool) {
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostGIS: set SERIATIM_REFERENCE to a server that also has pgvector"]
+async fn scripts_on_postgis() {
+    check_on_postgres(Some("postgis_")).await;
+}
+
+/// The name of a script that PostgreSQL 15 cannot run has a prefix.
+async fn check_on_postgres(prefix: Option<&str>) {
+    let prefix_of = |script: &Path| ["ts_", "pg18_", "postgis_"].into_iter().find(|it| stem(script).starts_with(*it));
     let config = postgres();
     let mut failures = Vec::new();
-    for script in
-        scripts().into_iter().filter(|script| !is_timescale(script) && stem(script).starts_with("pg18_") == are_newer)
-    {
+    for script in scripts().into_iter().filter(|script| prefix_of(script) == prefix) {
         let scratch = crate::cluster::scratch_database(&config).await;
         let database = Database { config: scratch, setting: None };
         if is_recording() {

@@ -78,6 +78,9 @@ pub trait Context: Send + 'static {
         parameters: &'a [Option<PgType>],
     ) -> BoxFuture<'a, Result<BoundQuery>>;
 
+    /// Runs another definition as a part of this one, with its locks.
+    fn define<'a>(&'a mut self, statement: &'a syntax::ast::DdlStmt) -> BoxFuture<'a, Result<()>>;
+
     /// Runs a query that is already bound.
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
 

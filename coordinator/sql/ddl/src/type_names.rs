@@ -74,10 +74,11 @@ fn type_of(ast: &TypeName, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
     if let Some(dimensions) = ast.dimensions.checked_sub(1) {
         return Ok(PgType::Array(Box::new(type_of(&TypeName { dimensions, ..ast.clone() }, user_type)?)));
     }
-    if let Some((schema, name)) = plain_name(ast)
+    if let Some((schema, name)) = binder::user_type_name(ast).map(QualifiedName::schema_and_name)
         && let Some(own) = user_type(schema.as_deref(), &name)?
+        && (ast.modifiers.is_empty() || own.canonical_bytes().is_some())
     {
-        return Ok(own);
+        return own.modified_by(&ast.modifiers);
     }
     let ty = match ast.keyword() {
         // Their modifiers are checked there.

@@ -17,12 +17,25 @@ pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
+    ("postgis", "3.6.3", "PostGIS geometry and geography spatial types and functions"),
     ("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
     ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
     ("unaccent", "1.1", "text search dictionary that removes accents"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+    ("vector", "0.8.1", "vector data type and ivfflat and hnsw access methods"),
 ];
+
+/// The ordinary relations and functions that `postgis` creates in its schema. Dumps leave them to CREATE EXTENSION.
+pub(crate) const POSTGIS_OBJECTS: [&str; 6] = [
+    SPATIAL_REF_SYS,
+    "geometry_columns",
+    "geography_columns",
+    "addgeometrycolumn",
+    "dropgeometrycolumn",
+    "updategeometrysrid",
+];
+pub(crate) const SPATIAL_REF_SYS: &str = "spatial_ref_sys";
 
 /// [`AVAILABLE`], with the versions that the session reports.
 pub(crate) fn available(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (&'static str, String, &'static str)> {
@@ -55,7 +68,9 @@ pub(crate) fn view_in(home: &str, name: &str, catalog: &dyn SystemCatalog) -> Op
 /// The types of the created extensions, each with the oid and the schema of its extension.
 pub(crate) fn created_types(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (PgType, u32, String)> {
     let created = catalog.other_extensions().into_iter();
-    created.filter_map(|(name, oid, schema, _)| Some((Extension::named(&name)?.ty()?, oid, schema)))
+    created.flat_map(|(name, oid, schema, _)| {
+        Extension::named(&name).into_iter().flat_map(Extension::types).map(move |ty| (ty, oid, schema.clone()))
+    })
 }
 
 pub(crate) fn home_of(extension: Option<Extension>, catalog: &dyn SystemCatalog) -> Option<String> {
@@ -76,6 +91,7 @@ pub(crate) fn qualified(extension: Option<Extension>, name: String, catalog: &dy
 pub fn served_part(name: &str) -> Option<&'static str> {
     match name {
         "pgcrypto" => Some("digest, hmac, crypt, gen_salt, gen_random_bytes and gen_random_uuid"),
+        "postgis" => Some("for positions, tracks and fences, which are a subset of PostGIS"),
         "tablefunc" => Some("crosstab, crosstab2, crosstab3 and crosstab4"),
         _ => None,
     }

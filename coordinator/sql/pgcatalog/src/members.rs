@@ -1,4 +1,4 @@
-//! What `pg_trgm`, `citext`, `cube` and `earthdistance` bring, apart from their types. The functions, operators and casts are
+//! What each [`Extension`] brings, apart from their types. The functions, operators and casts are
 //! those of the table of signatures, so the catalogs list only what statements can use.
 
 use crate::oids;
@@ -13,7 +13,7 @@ use types::{Extension, PgType};
 const COMPARISONS: [&str; 6] = ["=", "<>", "<", "<=", ">", ">="];
 
 /// The access method and the name of each operator class, its type, and whether it is that type's default.
-static CLASSES: [(&str, &str, PgType, bool); 7] = [
+static CLASSES: [(&str, &str, PgType, bool); 12] = [
     ("gin", "gin_trgm_ops", PgType::Text, false),
     ("gist", "gist_trgm_ops", PgType::Text, false),
     ("btree", "citext_ops", PgType::Citext, true),
@@ -21,6 +21,11 @@ static CLASSES: [(&str, &str, PgType, bool); 7] = [
     ("btree", "citext_pattern_ops", PgType::Citext, false),
     ("btree", "cube_ops", PgType::Cube, true),
     ("gist", "gist_cube_ops", PgType::Cube, true),
+    ("btree", "btree_geometry_ops", PgType::Geometry(None), true),
+    ("gist", "gist_geometry_ops_2d", PgType::Geometry(None), true),
+    ("btree", "btree_geography_ops", PgType::Geography(None), true),
+    ("gist", "gist_geography_ops", PgType::Geography(None), true),
+    ("btree", "vector_ops", PgType::Vector(None), true),
 ];
 
 static MEMBERS: LazyLock<Vec<Member>> = LazyLock::new(|| {
@@ -138,8 +143,9 @@ fn forms(signature: Builtin) -> Option<Vec<Declared>> {
 fn casts() -> impl Iterator<Item = Declared> {
     let pairs = PgType::all().flat_map(|source| PgType::all().map(move |target| (source.clone(), target)));
     pairs.filter_map(|(source, target)| {
-        let extension =
-            source.extension().xor(target.extension()).filter(|_| signatures::is_listed_cast(&source, &target))?;
+        let extension = source.extension().or(target.extension()).filter(|_| {
+            ![&source, &target].contains(&&PgType::Earth) && signatures::is_listed_cast(&source, &target)
+        })?;
         let context = signatures::cast_context(&source, &target)?;
         Some((extension, "", What::Cast { source, target, context }))
     })

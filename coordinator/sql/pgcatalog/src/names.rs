@@ -311,7 +311,7 @@ fn with_typmod(ty: PgType, typmod: i64) -> PgType {
             let limits = TimeLimits::of_modifier(&ty, typmod as i32);
             ty.limited(limits)
         }
-        other => other,
+        other => other.with_own_modifier(u32::try_from(typmod).ok()),
     }
 }
 

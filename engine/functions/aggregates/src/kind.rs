@@ -115,6 +115,7 @@ macro_rules! table { ($reader:ident) => { $reader! {
         StringAgg = "string_agg", string_agg::function, [TakesOrder, ShowsOrder, SkipsNulls, NullIfEmpty];
         DistinctValues = "distinct_values", distinct_values::function, [];
         Histogram = "histogram", histogram::function, [];
+        Extent = "st_extent", extent::function, [SkipsNulls, Idempotent, NullIfEmpty];
         Mode = "mode", ordered_set::function, [TakesOrder];
         PercentileDisc = "percentile_disc", ordered_set::function, [TakesOrder];
         PercentileContList = "percentile_cont_list", ordered_set::function, [TakesOrder];

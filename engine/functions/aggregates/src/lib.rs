@@ -15,6 +15,7 @@
 mod array_agg;
 mod bookend;
 mod distinct_values;
+mod extent;
 mod extremes;
 mod first_in_order;
 mod first_values;

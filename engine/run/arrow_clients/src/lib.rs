@@ -11,14 +11,15 @@ pub use rows::ClientRows;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
+use arrow::datatypes::{DataType, Field, Float32Type, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
 use functions::casts::cast::convert;
 use functions::columns::unsigned_nans;
 use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::{ColumnText, PgType, TimeContext, Zone, numeric};
+use types::pg_type::vector;
+use types::{ColumnBuilder, ColumnText, Datum, PgType, TimeContext, Zone, numeric};
 
 /// Names the PostgreSQL type of a column, as Flight SQL has it.
 const TYPE_NAME: &str = "ARROW:FLIGHT:SQL:TYPE_NAME";
@@ -46,6 +47,8 @@ fn client_type(ty: &PgType, forms: Forms) -> DataType {
         PgType::Numeric(_) if ty.arrow() == PgType::Numeric(None).arrow() => DataType::Utf8,
         ty if ty.is_object() => DataType::Utf8,
         PgType::Array(element) => DataType::List(Arc::new(Field::new("item", client_type(element, forms), true))),
+        PgType::Vector(_) => DataType::new_list(DataType::Float32, true),
+        PgType::Box2d => DataType::Utf8,
         PgType::Int2Vector => client_type(&PgType::Array(Box::new(PgType::Int2)), forms),
         PgType::OidVector => client_type(&PgType::Array(Box::new(PgType::Oid)), forms),
         ty => ty.arrow(),
@@ -83,6 +86,10 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
         }
         return Ok(Arc::new(builder.finish()));
     }
+    if let (PgType::Vector(_), Some(vectors)) = (ty, array.as_binary_opt::<i32>()) {
+        let lists = vectors.iter().map(|own| Some(vector::elements(own?).map(Some)));
+        return Ok(Arc::new(arrow::array::ListArray::from_iter_primitive::<Float32Type, _, _>(lists)));
+    }
     if wanted == DataType::Float64 {
         return convert(array, &wanted, Zone::UTC, 0).map_err(from_datafusion);
     }
@@ -110,7 +117,12 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
 /// `42804` when the types do not fit, and those of values that do not.
 pub fn incoming(array: &ArrayRef, ty: &PgType, context: &TimeContext) -> Result<ArrayRef> {
     let (array, wanted) = (&unsigned_nans(Arc::clone(array)), ty.arrow());
-    if *array.data_type() == wanted {
+    if ty.canonical_bytes().is_some()
+        || (ty.innermost().0.canonical_bytes().is_some() && !array.data_type().is_nested())
+    {
+        return encoded(&canonical(array)?, ty);
+    }
+    if *array.data_type() == wanted && ty.innermost().0.canonical_bytes().is_none() {
         return Ok(Arc::clone(array));
     }
     if let (DataType::List(field), PgType::Array(element)) = (&wanted, ty)
@@ -130,6 +142,26 @@ pub fn incoming(array: &ArrayRef, ty: &PgType, context: &TimeContext) -> Result<
     check_assignable(array.data_type(), ty)?;
     let zone = Zone::of(context.zone).with_styles(context.styles);
     convert(array, &wanted, zone, context.now_us).map_err(from_datafusion)
+}
+
+/// Reads texts, binary forms, or the elements of vectors. A client's bytes are never stored unchecked.
+fn encoded(array: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
+    let is_floats = matches!(ty, PgType::Vector(_)) && array.data_type().is_nested();
+    let array = if is_floats { exact(array, &DataType::new_list(DataType::Float32, true))? } else { Arc::clone(array) };
+    let mut builder = ColumnBuilder::new(ty, TimeContext::UTC, array.len());
+    for row in 0..array.len() {
+        match array.data_type() {
+            _ if array.is_null(row) => builder.append_null(),
+            DataType::Utf8 => builder.append_text(array.as_string::<i32>().value(row).as_bytes())?,
+            DataType::Binary => builder.append_binary(array.as_binary::<i32>().value(row))?,
+            _ if is_floats => {
+                let stored = vector::stored(array.as_list::<i32>().value(row).as_primitive::<Float32Type>().iter())?;
+                builder.append_datum(Datum::Bytes(&stored))?;
+            }
+            other => return Err(mismatch(&format!("Arrow's {other}"), &ty.to_string())),
+        }
+    }
+    Ok(builder.finish())
 }
 
 /// The type of a table's column that is to hold a client's column.

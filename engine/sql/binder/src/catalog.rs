@@ -110,6 +110,9 @@ pub trait Catalog {
         false
     }
 
+    /// Tells the client something about its statement.
+    fn notice(&self, _message: &str) {}
+
     /// As [`Catalog::routines`], for users' operators.
     ///
     /// # Errors

@@ -262,6 +262,9 @@ impl Binder<'_> {
         self.note_constant(text, &ty);
         let mut builder = ColumnBuilder::new(&ty, self.environment.time, 1);
         builder.append_text(text.as_bytes())?;
+        if let Some(message) = types::pg_type::shapes::notice_for(text, &ty) {
+            self.environment.catalog.notice(message);
+        }
         let mut written = Vec::new();
         Formatter::UTC.format(&builder.finish(), 0, &ty, &mut written)?;
         Ok(constant(ty, String::from_utf8_lossy(&written).into_owned()))

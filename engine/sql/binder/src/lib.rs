@@ -66,7 +66,7 @@ pub use routines::{
 };
 pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, user_type_name};
-pub use unsupported::no_type;
+pub use unsupported::{is_missing, no_type};
 pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
 pub use variables::{Conflict, Domains, Variable, Variables};
 pub use visibility::Visibility;

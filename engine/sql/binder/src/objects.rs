@@ -19,7 +19,7 @@ impl Binder<'_> {
             Some(name) => self.oid_of(&name, object).map(|oid| oid.to_string()),
             None => Ok("NULL".to_owned()),
         };
-        let oids = split_array(text)?.into_iter().map(oid).collect::<Result<Vec<_>>>()?;
+        let oids = split_array(text, ty)?.into_iter().map(oid).collect::<Result<Vec<_>>>()?;
         Ok(Expr::constant(PgType::Array(Box::new(object.clone())), format!("{{{}}}", oids.join(","))))
     }
 

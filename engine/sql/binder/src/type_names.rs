@@ -43,7 +43,10 @@ impl Binder<'_> {
         let (schema, name) = self.object_name(name, |schema, name| self.environment.user_type(schema, name))?;
         let found = self.environment.user_type(schema.as_deref(), &name)?;
         let found = found.or_else(|| catalog_type(schema.as_deref(), &name));
-        found.map_or_else(|| builtin_type(written), |element| Ok(array_of(&element, written.dimensions)))
+        found.map_or_else(
+            || builtin_type(written),
+            |element| Ok(array_of(&element.modified_by(&written.modifiers)?, written.dimensions)),
+        )
     }
 }
 

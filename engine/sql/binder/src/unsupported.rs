@@ -1,4 +1,5 @@
 //! Hints for the better-known types and functions of PostgreSQL that do not exist here. Their errors have the codes of any unknown name.
+//! What our subsets of PostGIS and pgvector leave out gives `0A000`.
 
 use proto::{Error, SqlState};
 
@@ -11,11 +12,6 @@ const HINTS: &[(&str, &str)] = &[
     (
         "Of the geometric types, only point is supported. Use points, or the extension cube.",
         "box circle line lseg path polygon",
-    ),
-    (
-        "PostGIS is not supported. Store latitudes and longitudes as numbers, and use the extension earthdistance.",
-        "geography geometry addgeometrycolumn st_asgeojson st_astext st_contains st_distance st_dwithin \
-         st_geogfromtext st_geomfromtext st_intersects st_makepoint st_point st_setsrid st_within",
     ),
     (
         "XML is not supported. Store documents as text or jsonb.",
@@ -36,9 +32,39 @@ const HINTS: &[(&str, &str)] = &[
     ),
 ];
 
+/// What PostGIS and pgvector have beyond our subsets, by the way round.
+const LEFT_OUT: &[(&str, &str)] = &[
+    ("To find what lies within a distance, use ST_DWithin.", "st_buffer"),
+    ("ST_Collect gathers shapes without merging them.", "st_union st_unaryunion st_memunion"),
+    ("Find such shapes with ST_IsValid, and repair them before you load them.", "st_makevalid"),
+    ("Cast to geography, and use ST_Distance or ST_Length.", "st_distancespheroid st_lengthspheroid spheroid"),
+    ("Use ST_GeometryN with generate_series and ST_NumGeometries.", "st_dump"),
+    ("Use box2d, ST_ZMin and ST_ZMax.", "box3d st_3dextent"),
+    ("Keep such data in a bytea column, and process it in the client.", "raster topogeometry"),
+    ("Use the type vector.", "halfvec sparsevec binary_quantize"),
+];
+
+const IN_CLIENT: &str = "Seriatim has a subset of PostGIS. Fetch the shapes with ST_AsBinary or ST_AsGeoJSON, and compute this in the client.";
+
+fn way_round(name: &str) -> Option<&'static str> {
+    LEFT_OUT.iter().find(|(_, names)| names.split(' ').any(|own| own == name)).map(|(hint, _)| *hint)
+}
+
+/// The error for a function of PostGIS or pgvector that is left out. `has_postgis` is asked only about names like its own.
+pub(crate) fn left_out(function: &str, has_postgis: impl FnOnce() -> bool) -> Option<Error> {
+    let is_missing =
+        || function.starts_with("st_") && tree::signatures::functions(function).is_empty() && has_postgis();
+
+    let hint = way_round(function).or_else(|| is_missing().then_some(IN_CLIENT))?;
+    Some(Error::unsupported(format!("function {function}")).hint(hint))
+}
+
 /// The error for the name of a type that does not exist.
 pub fn no_type(name: &str) -> Error {
     let word = name.trim_start_matches("pg_catalog.").split('(').next().unwrap_or(name);
+    if let Some(hint) = way_round(word.trim_start_matches("public.")) {
+        return Error::unsupported(format!("type {word}")).hint(hint);
+    }
     let error = Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"));
     match types::PgType::named(word).and_then(|ty| ty.extension()) {
         Some(own) => error.hint(format!("Create the extension {} in a schema of the search path.", own.name())),
@@ -55,4 +81,11 @@ pub(crate) fn with_hint(error: Error, name: &str) -> Error {
         Some((hint, _)) => error.hint(*hint),
         None => error,
     }
+}
+
+/// Whether the error is about a function, an operator or a type that does not exist here.
+pub fn is_missing(error: &Error) -> bool {
+    let is_left_out = |hint: &str| hint == IN_CLIENT || LEFT_OUT.iter().any(|(own, _)| *own == hint);
+    [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code)
+        || error.hint.as_deref().is_some_and(is_left_out)
 }

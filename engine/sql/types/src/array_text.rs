@@ -1,5 +1,6 @@
 //! The text of arrays: `{1,2,NULL,"a b"}`, `{{1,2},{3,4}}`. Explicit bounds, as in `[1:2]={1,2}`, must begin with 1.
 
+use super::PgType;
 use super::plain::{is_space, trim};
 use proto::budget::{ARRAYS, Charge};
 use proto::{Error, Result, SqlState};
@@ -24,13 +25,13 @@ pub(super) fn charge_elements(bytes: usize, count: impl FnOnce() -> usize) -> Re
 }
 
 /// How many elements a well-formed literal has at most.
-fn elements_count(text: &str) -> usize {
+fn elements_count(text: &str, delimiter: u8) -> usize {
     let (mut bytes, mut is_quoted, mut count) = (text.bytes(), false, 1);
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => _ = bytes.next(),
             b'"' => is_quoted = !is_quoted,
-            b',' if !is_quoted => count += 1,
+            _ if byte == delimiter && !is_quoted => count += 1,
             _ => {}
         }
     }
@@ -41,8 +42,8 @@ fn elements_count(text: &str) -> usize {
 ///
 /// # Errors
 /// 22P02 for a malformed literal, 0A000 for what has more.
-pub fn split_array(text: &str) -> Result<Vec<Element>> {
-    match split_nested(text)? {
+pub fn split_array(text: &str, ty: &PgType) -> Result<Vec<Element>> {
+    match split_nested(text, ty.delimiter())? {
         (lengths, _) if lengths.len() > 1 => Err(other_dimensions(lengths.len(), 1)),
         (_, elements) => Ok(elements),
     }
@@ -54,7 +55,7 @@ pub fn other_dimensions(given: usize, declared: usize) -> Error {
 }
 
 /// The length of each dimension, none for an empty array, and all elements in their order.
-pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
+pub(super) fn split_nested(text: &str, delimiter: u8) -> Result<(Vec<usize>, Vec<Element>)> {
     let malformed = |detail: &str| {
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{text}\"")).detail(detail)
     };
@@ -64,7 +65,7 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
         if bounds.iter().any(|(lower, upper)| upper < lower) {
             return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, "upper bound cannot be less than lower bound"));
         }
-        let (lengths, elements) = split_nested(rest)?;
+        let (lengths, elements) = split_nested(rest, delimiter)?;
         let declared = bounds.iter().map(|(lower, upper)| upper.abs_diff(*lower) as usize + 1);
         if !declared.eq(lengths.iter().copied()) {
             return Err(malformed("Specified array dimensions do not match array contents."));
@@ -75,8 +76,8 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
         }
         return Ok((lengths, elements));
     }
-    let _memory = charge_elements(body.len(), || elements_count(body))?;
-    let mut reader = Reader { rest: body, lengths: vec![None; dimensions_of(body)], elements: Vec::new() };
+    let _memory = charge_elements(body.len(), || elements_count(body, delimiter))?;
+    let mut reader = Reader { rest: body, delimiter, lengths: vec![None; dimensions_of(body)], elements: Vec::new() };
     match reader.lengths.len() {
         0 => return Err(malformed("Array value must start with \"{\" or dimension information.")),
         count if count > DIMENSIONS_MAX => {
@@ -116,6 +117,7 @@ pub fn dimensions_of(text: &str) -> usize {
 
 struct Reader<'a> {
     rest: &'a str,
+    delimiter: u8,
     /// Known once the first list of a dimension has ended.
     lengths: Vec<Option<usize>>,
     elements: Vec<Element>,
@@ -133,11 +135,12 @@ impl Reader<'_> {
                 b'{' => return Err("Unexpected \"{\" character."),
                 b'}' if count == 0 => break,
                 b'}' => return Err("Unexpected \"}\" character."),
-                b',' => return Err("Unexpected \",\" character."),
+                first if *first == self.delimiter => return Err("Unexpected \",\" character."),
                 _ if has_lists => return Err("Unexpected array element."),
                 first => {
                     let in_quotes = || quoted(&self.rest[1..]).map(|(element, tail)| (Some(element), tail));
-                    let (element, tail) = if *first == b'"' { in_quotes() } else { bare(self.rest) }.ok_or(END)?;
+                    let (element, tail) =
+                        if *first == b'"' { in_quotes() } else { bare(self.rest, self.delimiter) }.ok_or(END)?;
                     self.elements.push(element);
                     self.rest = tail;
                 }
@@ -145,7 +148,7 @@ impl Reader<'_> {
             count += 1;
             self.rest = self.rest.trim_start_matches(is_space);
             match self.rest.as_bytes().first().ok_or(END)? {
-                b',' => {}
+                next if *next == self.delimiter => {}
                 b'}' => break,
                 b'{' => return Err("Unexpected \"{\" character."),
                 _ => return Err("Unexpected array element."),
@@ -173,14 +176,14 @@ fn quoted(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Reads to the next `,`, `}`, `{` or `"`; blanks at the end do not belong to the element.
-fn bare(text: &str) -> Option<(Element, &str)> {
+/// Reads to the next delimiter, `}`, `{` or `"`; blanks at the end do not belong to the element.
+fn bare(text: &str, delimiter: u8) -> Option<(Element, &str)> {
     let mut element = String::new();
     let mut escaped_end = 0;
     let mut chars = text.char_indices();
     while let Some((at, c)) = chars.next() {
         match c {
-            ',' | '}' | '{' | '"' => {
+            _ if c == char::from(delimiter) || matches!(c, '}' | '{' | '"') => {
                 let kept = element.trim_end_matches(is_space).len().max(escaped_end);
                 element.truncate(kept);
                 let is_null = escaped_end == 0 && element.eq_ignore_ascii_case("null");
@@ -218,7 +221,7 @@ mod tests {
 
     fn shown(text: &str) -> String {
         let mut out = Vec::new();
-        for element in split_array(text).unwrap() {
+        for element in split_array(text, &PgType::Text).unwrap() {
             match element {
                 Some(element) => write_element(element.as_bytes(), &mut out),
                 None => out.extend_from_slice(b"NULL"),
@@ -253,10 +256,10 @@ mod tests {
             ("{1,\"a\"b}", "Unexpected array element."),
         ];
         for (text, detail) in cases {
-            let error = split_array(text).unwrap_err();
+            let error = split_array(text, &PgType::Text).unwrap_err();
             assert_eq!(error.message, format!("malformed array literal: \"{text}\""));
             assert_eq!(error.detail.as_deref(), Some(detail));
         }
-        assert_eq!(split_array("{{1}}").unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(split_array("{{1}}", &PgType::Text).unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
     }
 }

@@ -57,6 +57,9 @@ fn write(column: &Column, row: usize, out: &mut Vec<u8>) -> Result<()> {
         Values::Words(words) => Numeric::from((i128::from(words[row].digits), words[row].scale)).write_binary(out),
         Values::Numeric(values) => values[row].write_binary(out),
         Values::Text(values) => write_text(&column.ty, values.value(row), out)?,
+        Values::Bytes(values) if let Some(forms) = column.ty.canonical_bytes() => {
+            (forms.write_binary)(values.value(row), out)
+        }
         Values::Bytes(values) => out.extend_from_slice(values.value(row)),
         Values::Date(values) => {
             let days = match values.value(row) {

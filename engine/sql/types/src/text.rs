@@ -96,6 +96,9 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
                 out.extend(std::iter::repeat_n(b' ', padding));
             }
         }
+        Values::Bytes(values) if let Some(forms) = column.ty.canonical_bytes() => {
+            (forms.write_text)(values.value(row), out)
+        }
         Values::Bytes(values) => match formatter.styles.bytea {
             ByteaOutput::Hex => write_bytea(values.value(row), out),
             ByteaOutput::Escape => write_escaped(values.value(row), out),
@@ -130,7 +133,7 @@ fn write_array(elements: &Column, range: std::ops::Range<usize>, formatter: &For
     out.push(b'{');
     for index in range.clone() {
         if index > range.start {
-            out.push(b',');
+            out.push(elements.ty.delimiter());
         }
         if elements.is_null(index) {
             out.extend_from_slice(b"NULL");

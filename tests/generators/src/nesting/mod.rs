@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 const SETUP: &str = "CREATE TABLE t (i integer, b boolean, s text);
     INSERT INTO t VALUES (1, true, 'a b'), (2, false, 'c');
+    CREATE EXTENSION postgis; CREATE EXTENSION vector;
     CREATE TYPE pair AS (a integer, b integer);
     CREATE DOMAIN checked AS integer CHECK (VALUE > -1000 AND VALUE <> -999);
     CREATE FUNCTION twice(x integer) RETURNS integer IMMUTABLE LANGUAGE sql AS 'SELECT (x + x) % 7';

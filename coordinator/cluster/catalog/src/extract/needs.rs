@@ -152,10 +152,7 @@ impl<'a> Extraction<'a> {
         if self.target.has_extension(database, name) || !self.taken.insert(then.oid) {
             return Ok(());
         }
-        if let Some(ty) = extension.ty().map(|ty| ty.internal_name())
-            && (self.target.find_user_type(database, &then.schema, &ty).is_some()
-                || self.target.find_domain(database, &then.schema, &ty).is_some())
-        {
+        if let Some(ty) = self.target.taken_type_name(database, &then.schema, extension) {
             return Err(unfit("type", &then.schema, &ty, "another definition"));
         }
         self.notes.push(format!("extension {name} is restored too"));

@@ -18,6 +18,14 @@ impl CatalogState {
         PgType::named(name).filter(|ty| ty.extension().and_then(|own| self.home_of(database, own)) == Some(schema))
     }
 
+    /// The name of one of the extension's types, if a user's type in the schema has it.
+    pub fn taken_type_name(&self, database: &str, schema: &str, extension: Extension) -> Option<String> {
+        let mut names = extension.types().map(|ty| ty.internal_name());
+        names.find(|name| {
+            self.find_user_type(database, schema, name).is_some() || self.find_domain(database, schema, name).is_some()
+        })
+    }
+
     /// The objects whose definitions use the extension, as messages name them.
     pub fn users_of(&self, database: &str, extension: Extension) -> Vec<String> {
         let tag = tag_of(extension);

@@ -164,6 +164,9 @@ impl ParquetTarget {
             }
             (DataType::Utf8View, ..) => self.parsed(array.as_string_view().iter(), ty),
             (DataType::BinaryView, PgType::Bytea, wanted) => cast(array, &wanted).map_err(internal),
+            // GeoParquet has WKB, and embeddings come as lists.
+            (DataType::BinaryView, PgType::Geometry(_) | PgType::Geography(_), _)
+            | (DataType::List(_), PgType::Vector(_), _) => (self.convert)(array, ty, &self.context),
             // Early writers did not mark their texts.
             (DataType::BinaryView, ..) => self.parsed(array.as_binary_view().iter(), ty),
             (DataType::FixedSizeBinary(16), PgType::Uuid, _) => {

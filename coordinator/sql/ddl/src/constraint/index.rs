@@ -130,7 +130,7 @@ fn check_unique(session: &mut dyn Context, table: &TableDef, create: &IndexStmt)
     Ok(())
 }
 
-/// An index that is not unique may use functions, operators and types that do not exist here, such as those of PostGIS. Such an
+/// An index that is not unique may use functions, operators and types that do not exist here. Such an
 /// expression is kept as text, to be shown. So is one that cannot be stored before the upgrade is finalized.
 async fn bound(
     session: &mut dyn Context,
@@ -150,9 +150,7 @@ async fn bound(
         Ok(stored) if !create.unique && catalog.check_readable(&stored).is_err() => {
             Ok(Stored::text(written.to_string()))
         }
-        Err(error)
-            if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
-        {
+        Err(error) if !create.unique && binder::is_missing(&error) => {
             let warning = Notice::warning(error.code, error.message.clone());
             session.notice(warning.detail("The index is created, but a query that uses this expression will fail."));
             Ok(Stored::text(written.to_string()))

@@ -1,6 +1,6 @@
 //! CREATE EXTENSION and DROP EXTENSION. All code of an extension is built in, so the catalog records only its name and its schema.
 
-use super::cron;
+use super::{cron, postgis};
 use crate::Context;
 use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
 use crate::lookup::skip_or;
@@ -42,13 +42,19 @@ pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> 
     if let Some(functions) = served_part(&name) {
         session.notice(Notice::notice(format!("extension \"{name}\" has only the functions {functions}")));
     }
-    install(session, &name, &schema).await.map(|()| "CREATE EXTENSION")
+    install(session, &name, &schema).await?;
+    if name == Extension::PostGis.name() {
+        postgis::install(session, &schema).await?;
+    }
+    Ok("CREATE EXTENSION")
 }
 
 fn version_of(name: &str) -> Result<&'static str> {
     AVAILABLE.iter().find(|(available, ..)| *available == name).map(|(_, version, _)| *version).ok_or_else(|| {
         not_allowed(format!("extension \"{name}\" is not available")).hint(match name {
-            "postgis" => "Store latitudes and longitudes as numbers, and use the extension earthdistance.",
+            _ if name.starts_with("postgis_") => {
+                "Only postgis itself is built in. Leave this statement out if nothing uses the extension."
+            }
             _ => "The view pg_available_extensions lists those that are; others cannot be loaded.",
         })
     })
@@ -69,10 +75,7 @@ async fn install(session: &mut dyn Context, name: &str, schema: &str) -> Result<
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
     if let Some(extension) = Extension::named(name) {
         check_right(session, &catalog, "create", name)?;
-        if let Some(ty) = extension.ty().map(|ty| ty.internal_name())
-            && (catalog.find_user_type(&database, schema, &ty).is_some()
-                || catalog.find_domain(&database, schema, &ty).is_some())
-        {
+        if let Some(ty) = catalog.taken_type_name(&database, schema, extension) {
             return Err(duplicate_object(format!("type \"{ty}\" already exists")));
         }
     }
@@ -99,7 +102,7 @@ pub async fn set_schema(session: &mut dyn Context, name: &str, schema: String) -
     if earlier.schema == schema {
         return Ok(());
     }
-    if name.starts_with("timescaledb") || name == cron::EXTENSION {
+    if name.starts_with("timescaledb") || name == cron::EXTENSION || name == Extension::PostGis.name() {
         return Err(
             not_allowed(format!("extension \"{name}\" does not support SET SCHEMA")).hint("Leave it where it is.")
         );
@@ -148,6 +151,9 @@ pub async fn drop_within(session: &mut dyn Context, schema: &str, cascade: bool)
 
 /// CASCADE drops only the extensions that require it. An extension has no owner who could be trusted with other users' columns.
 async fn remove(session: &mut dyn Context, extension: Extension, cascade: bool) -> Result<()> {
+    if extension == Extension::PostGis {
+        postgis::remove(session).await?;
+    }
     let (catalog, database, name) = (session.catalog().await, session.database().to_owned(), extension.name());
     let mut users = catalog.users_of(&database, extension);
     for other in Extension::ALL.into_iter().filter(|other| other.required() == Some(extension)) {

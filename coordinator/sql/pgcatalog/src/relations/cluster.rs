@@ -5,6 +5,7 @@ use super::model::{role_oid, schema_oid};
 use super::{Maker, oids};
 use crate::extensions::{available, timescaledb_version};
 use crate::schema::Filler;
+use crate::selection::Selection;
 use crate::system::{ListedLock, SystemCatalog};
 use crate::value::{Row, Value};
 use cluster::locks::{AdvisoryKey, Object};
@@ -34,7 +35,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_stat_database" => databases_statistics,
         "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_checkpointer" => idle_process,
         "pg_timezone_names" => |_, catalog| crate::functions::time_zones(catalog.now_us()),
-        "pg_available_extensions" => available_extensions,
+        "pg_available_extensions" => |fill, catalog| available_extensions(fill, catalog, false),
+        "pg_available_extension_versions" => |fill, catalog| available_extensions(fill, catalog, true),
         _ => return None,
     })
 }
@@ -200,7 +202,16 @@ fn idle_process(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let extension = |oid: u32, name: &str, schema: &str, version: &str| {
+        // A dump has the coordinate systems that users have added.
+        let tables = if name == "postgis" { Selection::ALL.tables(catalog) } else { Vec::new() };
+        let systems =
+            tables.iter().find(|table| table.schema == schema && table.name == crate::extensions::SPATIAL_REF_SYS);
         fill.row([
+            ("extconfig", systems.map_or(Value::Null, |table| Value::array([int(table.id.0)]))),
+            (
+                "extcondition",
+                systems.map_or(Value::Null, |_| Value::array([Value::text("WHERE srid NOT IN (3857, 4326)")])),
+            ),
             ("oid", int(oid)),
             ("extname", Value::text(name)),
             ("extowner", int(10)),
@@ -216,7 +227,7 @@ fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     [plpgsql].into_iter().chain(catalog.timescaledb().then_some(timescaledb)).chain(others).collect()
 }
 
-fn available_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+fn available_extensions(fill: &Filler, catalog: &dyn SystemCatalog, by_version: bool) -> Vec<Row> {
     let others = catalog.other_extensions();
     let installed = |name: &str| match name {
         "plpgsql" => true,
@@ -224,12 +235,14 @@ fn available_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
         name => others.iter().any(|(other, ..)| other == name),
     };
     let rows = available(catalog).map(|(name, version, comment)| {
-        fill.row([
-            ("name", Value::text(name)),
-            ("default_version", Value::text(&version)),
-            ("installed_version", Value::opt_text(installed(name).then_some(&version))),
-            ("comment", Value::text(comment)),
-        ])
+        let own = match by_version {
+            true => [("version", Value::text(&version)), ("installed", Value::Bool(installed(name)))],
+            false => [
+                ("default_version", Value::text(&version)),
+                ("installed_version", Value::opt_text(installed(name).then_some(&version))),
+            ],
+        };
+        fill.row(own.into_iter().chain([("name", Value::text(name)), ("comment", Value::text(comment))]))
     });
     rows.collect()
 }

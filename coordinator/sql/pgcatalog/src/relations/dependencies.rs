@@ -6,7 +6,9 @@ use super::constraints::{constraint_oid, key_over};
 use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes, indexes};
 use super::timescale::hypertables_of;
 use super::{Maker, functions, oids, sequences};
+use crate::extensions::POSTGIS_OBJECTS;
 use crate::schema::{self, Filler};
+use crate::selection::Selection;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use crate::{AggregateLabel, HypertableLabel};
@@ -221,6 +223,11 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         .map(|(ty, extension, _)| member(extension, ("pg_type", int(ty.oid()))));
     let installed = crate::members::installed(&fill.selection, catalog).into_iter();
     let others = types.chain(installed.map(|own| member(own.extension_oid, (own.member.class(), int(own.member.oid)))));
+    let others = others.chain(
+        of_postgis(&fill.selection, catalog)
+            .into_iter()
+            .map(|(extension, class, oid)| member(extension, (class, int(oid)))),
+    );
     if !catalog.timescaledb() {
         return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).chain(others).collect();
     }
@@ -230,6 +237,23 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let members = members.map(|(of, oid)| (of, int(oid))).chain(made);
     let members = members.chain(functions::of_timescaledb(catalog).map(|oid| ("pg_proc", int(oid))));
     members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).chain(others).collect()
+}
+
+/// The oid of the extension, with the catalog and the oid of each of its [`POSTGIS_OBJECTS`].
+fn of_postgis(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec<(u32, &'static str, u32)> {
+    let Some((_, extension, home, _)) = catalog.other_extensions().into_iter().find(|(name, ..)| name == "postgis")
+    else {
+        return Vec::new();
+    };
+    let selection =
+        if selection.oids().is_some_and(|oids| oids.contains(&extension)) { &Selection::ALL } else { selection };
+    let is_member = |schema: &str, name: &str| schema == home && POSTGIS_OBJECTS.contains(&name);
+    let relations = classes(selection, catalog).into_iter().filter(|own| is_member(&own.schema, &own.name));
+    let routines = selection.routines(catalog).into_iter().filter(|own| is_member(&own.schema, &own.name));
+    relations
+        .map(|own| (extension, "pg_class", own.oid))
+        .chain(routines.map(|own| (extension, "pg_proc", own.oid)))
+        .collect()
 }
 
 fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

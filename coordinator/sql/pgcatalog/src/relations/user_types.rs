@@ -133,7 +133,7 @@ pub(super) fn of_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<R
                 ("typtype", Value::text("b")),
                 ("typcategory", Value::text(category)),
                 ("typisdefined", Value::Bool(true)),
-                ("typdelim", Value::text(",")),
+                ("typdelim", Value::text(char::from(ty.delimiter()).to_string())),
                 ("typalign", Value::text("i")),
                 ("typstorage", Value::text("x")),
                 ("typtypmod", Value::Int(-1)),

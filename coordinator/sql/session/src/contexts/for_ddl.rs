@@ -165,6 +165,13 @@ impl Context for Session {
         })
     }
 
+    fn define<'a>(&'a mut self, statement: &'a syntax::ast::DdlStmt) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            ddl::locks::Locks::of(statement).take(self).await?;
+            ddl::run(self, statement).await.map(drop)
+        })
+    }
+
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>> {
         Box::pin(query::rows_of_bindable(self, query, &[]))
     }

@@ -99,6 +99,10 @@ impl binder::Catalog for StatementRelations {
         )
     }
 
+    fn notice(&self, message: &str) {
+        self.host.system.notice_once(service::Notice::notice(message));
+    }
+
     fn holds_extensions(&self, schema: &str) -> bool {
         self.catalog.extensions(&self.database).any(|(_, own)| own.schema == schema)
     }

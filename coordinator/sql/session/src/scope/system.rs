@@ -91,6 +91,14 @@ impl System {
     pub fn reread_settings(&self, txn: &TransactionState) {
         *self.variables.lock() = txn.variables_now();
     }
+
+    /// A statement may be bound more than once.
+    pub fn notice_once(&self, notice: Notice) {
+        let mut all = self.notices.lock();
+        if !all.contains(&notice) {
+            all.push(notice);
+        }
+    }
 }
 
 fn counted<T>(objects: impl Iterator<Item = T>) -> Vec<T> {

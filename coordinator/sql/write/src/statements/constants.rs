@@ -192,7 +192,7 @@ fn is_taken(ty: &PgType) -> bool {
         PgType::Array(element) => is_taken(element),
         ty if ty.is_wide() || ty.is_object() => false,
         PgType::Bool | PgType::Bytea => true,
-        ty if ty.has_own_text() => true,
+        ty if ty.has_own_text() || ty.canonical_bytes().is_some() => true,
         PgType::Date | PgType::Time | PgType::Timestamp | PgType::Timestamptz | PgType::Interval => true,
         ty => is_number(ty) || is_string(ty),
     }

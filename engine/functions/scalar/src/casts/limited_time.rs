@@ -1,4 +1,4 @@
-//! `x::timestamp(3)`, `x::interval day to hour`: the limits of a type, put on values that have the type already.
+//! `x::timestamp(3)`, `x::vector(3)`: the limits of a type, put on values that have the type already.
 
 use crate::raise;
 use crate::scalar::{Call, Function, value_and_type};

@@ -7,7 +7,11 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Float32Array, Float64Array, Int32Array, Int64Array, UInt32Array,
 };
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int32Type, Int64Type, UInt32Type};
+use geometry::plane::Planar;
+use geometry::sphere::Spherical;
+use geometry::{Bounds, Shape, srid, wkb};
 use proto::{Error, Result, SqlState};
+use std::marker::PhantomData;
 use std::sync::Arc;
 use textsearch::{Configuration, HeadlineOptions, Query, Vector, Weight};
 use types::pg_type::cube::Cube;
@@ -44,6 +48,11 @@ pub(crate) trait Argument: Sized {
 
     /// The row is not NULL.
     fn read(values: &ArrayRef, row: usize) -> Result<Self>;
+
+    /// Whether the row has the value of the row before. It is worth asking only if reading takes long.
+    fn repeats(_values: &ArrayRef, _row: usize) -> bool {
+        false
+    }
 }
 
 type Column = datafusion::common::Result<ArrayRef>;
@@ -58,11 +67,17 @@ pub(crate) trait Returned: Sized {
 pub(crate) struct Reader<T> {
     values: ArrayRef,
     last: Option<T>,
+    /// The row after the one that was read last.
+    next_row: usize,
 }
 
 impl<T: Argument> Reader<T> {
     pub fn new(argument: Option<&datafusion::logical_expr::ColumnarValue>) -> datafusion::common::Result<Reader<T>> {
-        Ok(Reader { values: argument.expect("the overload has fixed the arguments").to_array(1)?, last: None })
+        Ok(Reader {
+            values: argument.expect("the overload has fixed the arguments").to_array(1)?,
+            last: None,
+            next_row: 0,
+        })
     }
 
     pub fn at(&mut self, row: usize) -> Result<Option<&T>> {
@@ -70,7 +85,10 @@ impl<T: Argument> Reader<T> {
         if last_row > 0 || self.last.is_none() {
             let row = row.min(last_row);
             let is_valid = self.values.is_valid(row) && !self.values.data_type().is_null();
-            self.last = is_valid.then(|| T::read(&self.values, row)).transpose()?;
+            let follows = std::mem::replace(&mut self.next_row, row + 1) == row && self.last.is_some();
+            if !(is_valid && follows && T::repeats(&self.values, row)) {
+                self.last = is_valid.then(|| T::read(&self.values, row)).transpose()?;
+            }
         }
         Ok(self.last.as_ref())
     }
@@ -142,6 +160,72 @@ texts! {
     Configuration: Configuration::parse;
     HeadlineOptions: HeadlineOptions::parse;
     Weight: Weight::parse;
+}
+
+/// As `texts`, for types with binary columns.
+macro_rules! binaries {
+    ($($ty:ty: $read:expr $(, $write:expr)?;)+) => {$(
+        impl Argument for $ty {
+            fn arrow() -> DataType {
+                DataType::Binary
+            }
+
+            fn read(values: &ArrayRef, row: usize) -> Result<Self> {
+                $read(values.as_binary::<i32>().value(row))
+            }
+
+            fn repeats(values: &ArrayRef, row: usize) -> bool {
+                let values = values.as_binary::<i32>();
+                values.value(row) == values.value(row - 1)
+            }
+        }
+
+        $(impl Returned for $ty {
+            const ARROW: DataType = DataType::Binary;
+
+            fn column(call: &Call, values: impl Iterator<Item = Result<Option<Self>>>) -> Column {
+                Output::try_of(call, values.map(|value| Some(value.transpose()?.map($write))))?.binaries()
+            }
+        })?
+    )+};
+}
+
+pub(crate) struct Bytes(pub Vec<u8>);
+
+binaries! {
+    Bytes: |bytes: &[u8]| Ok(Bytes(bytes.to_vec())), |bytes| bytes.0;
+    Shape: wkb::decode, |shape| wkb::encode(&shape);
+    Bounds: Bounds::decode, |bounds| bounds.encode();
+    Planar: |bytes| wkb::decode(bytes).map(Planar::new);
+    Spherical: |bytes| Spherical::new(srid::geographic(wkb::decode(bytes)?)?);
+}
+
+/// An array that may have NULLs, and whose elements are read one at a time.
+pub(crate) struct Elements<T>(ArrayRef, PhantomData<T>);
+
+impl<T: Argument> Elements<T> {
+    pub fn without_nulls(&self) -> impl Iterator<Item = Result<T>> {
+        (0..self.0.len()).filter(|at| self.0.is_valid(*at)).map(|at| T::read(&self.0, at))
+    }
+
+    pub fn values(&self) -> &ArrayRef {
+        &self.0
+    }
+}
+
+impl<T: Argument> Argument for Elements<T> {
+    fn arrow() -> DataType {
+        Vec::<T>::arrow()
+    }
+
+    fn read(values: &ArrayRef, row: usize) -> Result<Self> {
+        match values.as_list::<i32>().value(row) {
+            elements if elements.data_type().is_nested() => {
+                Err(Error::new(SqlState::DATA_EXCEPTION, "array must be 1-D"))
+            }
+            elements => Ok(Elements(elements, PhantomData)),
+        }
+    }
 }
 
 impl<T: Returned> Returned for Option<T> {

@@ -11,6 +11,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
+use geometry::{DIGITS, geojson, wkt};
 use proto::Error;
 use types::{ColumnText, DateStyle, Formatter, PgType, Styles, json_members, json_quoted, normalize_jsonb};
 
@@ -66,7 +67,7 @@ fn array_types(types: &[DataType]) -> Option<Overload> {
 }
 
 /// A column whose values become JSON.
-struct JsonWriter {
+pub(crate) struct JsonWriter {
     nulls: Option<NullBuffer>,
     shape: Shape,
 }
@@ -110,7 +111,7 @@ impl JsonWriter {
         Ok(JsonWriter { nulls: array.logical_nulls(), shape })
     }
 
-    fn of(call: &Call, index: usize) -> Result<JsonWriter> {
+    pub fn of(call: &Call, index: usize) -> Result<JsonWriter> {
         // Dates are those of ISO 8601, whatever the session's style.
         let Formatter { zone, styles } = call.zone()?.formatter();
         let formatter = Formatter { zone, styles: Styles { date: DateStyle::Iso, ..styles } };
@@ -121,9 +122,15 @@ impl JsonWriter {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
-    fn write(&self, row: usize, out: &mut String) -> Result<()> {
+    pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
         match &self.shape {
             _ if self.is_null(row) => out.push_str("null"),
+            Shape::Scalar(PgType::Geometry(_), column) => {
+                let shape = wkt::parse(&text_of(column, row)?);
+                out.push_str(
+                    &shape.and_then(|shape| geojson::text(&shape, DIGITS, geojson::SHORT_CRS)).map_err(raise)?,
+                );
+            }
             Shape::Scalar(ty, column) => write_scalar(ty, &text_of(column, row)?, out),
             Shape::Array(offsets, elements) => {
                 out.push('[');

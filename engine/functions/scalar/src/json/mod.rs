@@ -1,7 +1,7 @@
 //! `json` and `jsonb`. Arrow holds both as text.
 
 mod access;
-mod build;
+pub(crate) mod build;
 pub mod edit;
 mod path;
 pub mod rows;

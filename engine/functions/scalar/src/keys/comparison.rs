@@ -19,6 +19,8 @@ use types::range::RangeType;
 
 pub const NUMERIC_KEY: &str = "trim_scale";
 pub const CITEXT_KEY: &str = "lower";
+pub(crate) const SHAPE_KEY: &str = "shape_key";
+pub(crate) const VECTOR_KEY: &str = "vector_key";
 const INTERVAL_KEY: &str = "interval_key";
 
 #[derive(Debug, Clone, Copy)]
@@ -39,6 +41,8 @@ impl Key {
             Interval => always(INTERVAL_KEY),
             Citext => always(CITEXT_KEY),
             Cube | Earth => always(types::pg_type::cube::CUBE_KEY),
+            Geometry(_) | Geography(_) => for_order(SHAPE_KEY),
+            Vector(_) => always(VECTOR_KEY),
             Jsonb => always("jsonb_key"),
             Bpchar(None) => always(WITHOUT_BLANKS),
             Enum(_) => for_order(ENUM_KEY),
@@ -56,7 +60,7 @@ impl Key {
             Bool | Int2 | Int4 | Int8 | Numeric(_) | Date | Time | Timestamp | Timestamptz => None,
             Text | Varchar(_) | Bpchar(Some(_)) | Name | Char | Bytea | Refcursor | Unknown => None,
             Oid | Xid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => None,
-            Json | Void | Record | State(_) | Polymorphic(_) => None,
+            Box2d | Json | Void | Record | State(_) | Polymorphic(_) => None,
             _ => for_order(ty.canonical_text().expect("each other type has an arm above").order_key?),
         }
     }

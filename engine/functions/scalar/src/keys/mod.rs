@@ -12,10 +12,10 @@ use crate::scalar::output::Output;
 use crate::types::{BYTEA, TEXT};
 use arrow::array::AsArray;
 use types::pg_type::cube::{CUBE_KEY, Cube};
-use types::pg_type::tid;
+use types::pg_type::{tid, vector};
 
 pub(crate) fn functions() -> Vec<Function> {
-    let own = vec![canonical::function(), cube_key(), tid_key()];
+    let own = vec![canonical::function(), cube_key(), tid_key(), shape_key(), vector_key()];
     [own, collated::functions(), enumeration::functions(), nested_keys::functions()].concat()
 }
 
@@ -31,5 +31,21 @@ fn tid_key() -> Function {
     Function::fixed(tid::TID_KEY, [TEXT], BYTEA, |call| {
         let texts = call.array(0)?;
         Output::of(call, texts.as_string::<i32>().iter().map(|text| text.map(tid::key)))?.binaries()
+    })
+}
+
+fn shape_key() -> Function {
+    Function::fixed(comparison::SHAPE_KEY, [BYTEA], BYTEA, |call| {
+        let shapes = call.array(0)?;
+        Output::of(call, shapes.as_binary::<i32>().iter().map(|shape| shape.map(geometry::order_key)))?.binaries()
+    })
+}
+
+fn vector_key() -> Function {
+    Function::fixed(comparison::VECTOR_KEY, [BYTEA], BYTEA, |call| {
+        let ordered = |value: f32| if value < 0.0 { !value.to_bits() } else { value.to_bits() | 1 << 31 };
+        let key = |stored: &[u8]| vector::elements(stored).map(ordered).flat_map(u32::to_be_bytes).collect::<Vec<_>>();
+        let vectors = call.array(0)?;
+        Output::of(call, vectors.as_binary::<i32>().iter().map(|stored| stored.map(key)))?.binaries()
     })
 }

@@ -118,6 +118,7 @@ fn all_texts(call: &Call) -> Result<Vec<ArrayRef>> {
         let array = call.array(index)?;
         match &call.types[index] {
             ty @ PgType::Bpchar(Some(_)) => to_text_as(&array, ty, zone),
+            ty if ty.innermost().0.canonical_bytes().is_some() => to_text_as(&array, ty, zone),
             _ if *array.data_type() == DataType::Utf8 => Ok(array),
             _ => to_text(&array, zone),
         }

@@ -111,6 +111,10 @@ impl Catalog for Planner<'_> {
         self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
     }
 
+    fn notice(&self, message: &str) {
+        self.session().notice(message);
+    }
+
     fn holds_extensions(&self, schema: &str) -> bool {
         let schema = schema.to_owned();
         self.asked(format!("extensions in {schema:?}"), move |it| it.holds_extensions(&schema))

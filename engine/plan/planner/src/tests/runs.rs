@@ -30,6 +30,7 @@ use types::PgType;
 const CALLS: &[(&str, &str)] = &[
     ("array_agg", "array_agg(temp ORDER BY time)"),
     ("approx_count_distinct", "distinct_count(approx_count_distinct(host)@)"),
+    ("st_extent", "st_xmax(st_extent(st_collect(st_point(temp, n), st_point(n, 0)))@)"),
     ("asap_smooth", "asap_smooth(time, temp, 4)"),
     ("candlestick_agg", "close(candlestick_agg(time, temp, n)@)"),
     ("compact_state_agg", "duration_in(compact_state_agg(time, n % 3)@, 1)"),

@@ -3,12 +3,12 @@
 use crate::Binder;
 use crate::errors::{self, no_function, type_name};
 use crate::scope::{Clause, Role};
-use crate::unsupported::with_hint;
+use crate::unsupported::{left_out, with_hint};
 use proto::{Error, Result};
 use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
 use tree::signatures::{Argument, CallForm, Formula, Kind, Passed, Resolved, Unresolved, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
-use types::PgType;
+use types::{Extension, PgType};
 
 /// The schemas in which PostgreSQL, TimescaleDB and its toolkit keep the functions that are built in here.
 pub(crate) const FUNCTION_SCHEMAS: [&str; 8] = [
@@ -221,7 +221,10 @@ impl Binder<'_> {
         {
             return Err(error);
         }
-        let resolved = resolved.map_err(|why| with_hint(no_function(&described(name, &given), why), name))?;
+        let resolved = resolved.map_err(|why| {
+            let refusal = left_out(name, || self.environment.catalog.has_extension(None, Extension::PostGis));
+            refusal.unwrap_or_else(|| with_hint(no_function(&described(name, &given), why), name))
+        })?;
         self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)
     }
 

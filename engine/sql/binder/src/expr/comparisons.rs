@@ -416,7 +416,7 @@ fn elements_of(array: &Expr) -> Result<Option<Vec<Expr>>> {
                 Some(text) => constant(element.clone(), text),
                 None => Expr::null(element.clone()),
             };
-            let texts = split_array(text)?;
+            let texts = split_array(text, element)?;
             allowance::require(texts.len() * Expr::BYTES);
             Some(texts.into_iter().map(item).collect())
         }

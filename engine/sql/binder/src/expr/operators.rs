@@ -9,10 +9,37 @@ use proto::Result;
 use syntax::ast::{self, Expr as Written, ExprKind as Form, LikeKind};
 use tree::signatures::resolve_operator;
 use tree::{Expr, ExprKind};
-use types::PgType;
+use types::{Extension, PgType};
+
+/// `<=>` is parsed as a comparison, but pgvector's binds more tightly: `x > a <=> b` is `x > (a <=> b)`, and likewise before BETWEEN.
+fn distance_first(left: &Written, right: &Written) -> Option<Written> {
+    let distance = |a: &Written, b: &Written| {
+        Written::new(
+            Form::Op { schema: None, left: Box::new(a.clone()), op: "<=>".to_owned(), right: Box::new(b.clone()) },
+            b.location,
+        )
+    };
+    let mut whole = match (&left.kind, &right.kind) {
+        (Form::Op { op, .. }, _) if !left.is_parenthesized && comparison_of(op).is_some() => left.clone(),
+        (_, Form::Between { .. } | Form::In { .. }) if !right.is_parenthesized => right.clone(),
+        _ => return None,
+    };
+    match &mut whole.kind {
+        Form::Op { right: inner, .. } => **inner = distance(inner, right),
+        Form::Between { arg, .. } | Form::In { arg, .. } => **arg = distance(left, arg),
+        _ => {}
+    }
+    Some(whole)
+}
 
 impl Binder<'_> {
     pub(super) fn binary(&mut self, left: &Written, symbol: &str, right: &Written) -> Result<Expr> {
+        if symbol == "<=>"
+            && let Some(regrouped) = distance_first(left, right)
+            && self.environment.catalog.has_extension(None, Extension::Vector)
+        {
+            return self.expression(&regrouped);
+        }
         if let Some(op) = comparison_of(symbol) {
             return self.comparison(left, op, right);
         }
@@ -60,9 +87,14 @@ impl Binder<'_> {
     }
 
     pub(crate) fn builtin_operator(&mut self, symbol: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        let has = |ty: PgType| operands.iter().any(|operand| operand.ty == ty);
-        // As an extension, it is MySQL's comparison. Between cubes it is a distance.
-        if symbol == "<=>" && operands.len() == 2 && !has(PgType::Cube) && !has(PgType::Earth) {
+        let has = |ty: PgType| operands.iter().any(|operand| operand.ty.same_as(&ty));
+        // As an extension, it is MySQL's comparison. Between cubes or vectors it is a distance.
+        if symbol == "<=>"
+            && operands.len() == 2
+            && !has(PgType::Cube)
+            && !has(PgType::Earth)
+            && !has(PgType::Vector(None))
+        {
             let (left, right) = self.text_as_number(operands.remove(0), operands.remove(0))?;
             return self.compare(left, tree::Comparison::NotDistinct, right);
         }

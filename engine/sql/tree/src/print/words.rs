@@ -43,7 +43,7 @@ impl Printer<'_> {
             let name = oid.parse().ok().and_then(|oid| self.names.object(ty.innermost().0, oid));
             name.unwrap_or_else(|| oid.to_owned())
         };
-        let (PgType::Array(_), Ok(elements)) = (ty, split_array(oids)) else { return name(oids) };
+        let (PgType::Array(_), Ok(elements)) = (ty, split_array(oids, ty)) else { return name(oids) };
         let element = |oid: Option<String>| match oid {
             Some(oid) => format!("\"{}\"", name(&oid).replace('\\', "\\\\").replace('"', "\\\"")),
             None => "NULL".to_owned(),

@@ -25,7 +25,8 @@ pub fn formulas() -> &'static BTreeMap<String, Formula> {
             let (name, types) = head.split_once('(').expect("a formula has parameters");
             for family in families.split(' ').skip(1) {
                 let ty = |name| casts::named(if name == "*" { family.trim_end_matches('_') } else { name });
-                let parameters = types.split(", ").map(|name| ty(name).expect("a formula names types")).collect();
+                let parameters =
+                    types.split_terminator(", ").map(|name| ty(name).expect("a formula names types")).collect();
                 all.insert(name.replace('*', family), Formula { parameters, sql });
             }
         }

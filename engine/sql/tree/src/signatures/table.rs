@@ -10,8 +10,13 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 
 const EXTENSION_FILE: &str = include_str!("data/extensions.txt");
 /// Databases may have had their own functions in the place of these. They come last in the table.
-const YIELDING_FILES: [&str; 3] =
-    [include_str!("data/contrib.txt"), include_str!("data/text_search.txt"), include_str!("data/postgres18.txt")];
+const YIELDING_FILES: [&str; 5] = [
+    include_str!("data/contrib.txt"),
+    include_str!("data/text_search.txt"),
+    include_str!("data/postgres18.txt"),
+    include_str!("data/postgis.txt"),
+    include_str!("data/vector.txt"),
+];
 const ADMIN_FILE: &str = include_str!("data/admin.txt");
 
 pub(super) const FILES: &[&str] = &[
@@ -38,6 +43,8 @@ pub(super) const FILES: &[&str] = &[
     YIELDING_FILES[0],
     YIELDING_FILES[1],
     YIELDING_FILES[2],
+    YIELDING_FILES[3],
+    YIELDING_FILES[4],
 ];
 
 /// The word before the name. A scalar function has none.

@@ -53,6 +53,9 @@ impl ColumnBuilder {
                 PgType::Char if bytes == [0] => builder.append_value(""),
                 ty => append_string(ty, utf8(bytes)?, builder)?,
             },
+            Values::Bytes(builder) if let Some(forms) = self.ty.canonical_bytes() => {
+                builder.append_value(self.ty.fitted(&(forms.from_binary)(bytes)?)?)
+            }
             Values::Bytes(builder) => builder.append_value(bytes),
             Values::Date(builder) => builder.append_value(date(i32::from_be_bytes(fixed(bytes)?))?),
             Values::Time(builder) => match i64::from_be_bytes(fixed(bytes)?) {

@@ -47,7 +47,7 @@ impl ColumnBuilder {
             }
             (Values::Numeric(builder), Datum::Numeric(key)) => builder.append_key(key),
             (Values::Text(_), Datum::Text(text)) => self.append_text(text.as_bytes())?,
-            (Values::Bytes(builder), Datum::Bytes(value)) => builder.append_value(value),
+            (Values::Bytes(builder), Datum::Bytes(value)) => builder.append_value(self.ty.fitted(value)?),
             (Values::Date(builder), Datum::Date(value)) => builder.append_value(value),
             (Values::Time(builder), Datum::Time(us)) => builder.append_value(self.limits.time(us)),
             (Values::Timestamp(builder), Datum::Timestamp(us)) => {

@@ -109,7 +109,9 @@ impl ColumnBuilder {
                 let builder = Decimal128Builder::with_capacity(capacity).with_data_type(ty.arrow());
                 Values::Decimal(builder, DecimalLimits { precision: *precision as u8, scale: *scale as i8 })
             }
-            PgType::Bytea => Values::Bytes(BinaryBuilder::with_capacity(capacity, capacity * TEXT_BYTES_GUESS)),
+            ty if *ty == PgType::Bytea || ty.canonical_bytes().is_some() => {
+                Values::Bytes(BinaryBuilder::with_capacity(capacity, capacity * TEXT_BYTES_GUESS))
+            }
             PgType::Date => Values::Date(Date32Builder::with_capacity(capacity)),
             PgType::Time => Values::Time(Time64MicrosecondBuilder::with_capacity(capacity)),
             PgType::Timestamp | PgType::Timestamptz => {
@@ -204,6 +206,9 @@ impl ColumnBuilder {
                 builder.append_value(own.reformat(text, &self.context, &Formatter::UTC)?);
             }
             Values::Text(builder) => append_string(&self.ty, text, builder)?,
+            Values::Bytes(builder) if let Some(forms) = self.ty.canonical_bytes() => {
+                builder.append_value(self.ty.fitted(&(forms.from_text)(text)?)?)
+            }
             Values::Bytes(builder) => builder.append_value(parse_bytea(text)?),
             Values::Date(builder) => builder.append_value(parse_date(text, &self.context)?),
             Values::Time(builder) => builder.append_value(self.limits.time(parse_time(text, &self.context)?)),
@@ -219,7 +224,7 @@ impl ColumnBuilder {
                 builder.append_value(arrow_interval(limited_interval(self.limits, interval)?)?);
             }
             Values::List(list) if list.dimensions() > 1 => {
-                let (lengths, elements) = split_nested(text)?;
+                let (lengths, elements) = split_nested(text, self.ty.delimiter())?;
                 list.append_nested(&lengths, &mut elements.into_iter(), &|builder, element| {
                     builder.append_str(&element)
                 })?;
@@ -230,7 +235,7 @@ impl ColumnBuilder {
                         .split_ascii_whitespace()
                         .map(|element| Some(element.to_owned()))
                         .collect::<Vec<Option<String>>>(),
-                    _ => split_array(text)?,
+                    _ => split_array(text, &self.ty)?,
                 };
                 list.append(elements, |builder, element| builder.append_str(&element))?;
             }

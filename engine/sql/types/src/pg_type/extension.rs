@@ -1,10 +1,13 @@
-//! The extensions that bring types or operators, and the folded form of their types' values.
+//! The extensions that bring types or operators, their modifiers, and the folded form of their types' values.
 //!
 //! Their types are built in and have fixed oids, but a name means one only in a database that has created the extension.
 
 use super::PgType;
 use super::cube::Cube;
 use arrow::array::{ArrayRef, AsArray, StringArray};
+use geometry::Modifier;
+use proto::Result;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,12 +17,21 @@ pub enum Extension {
     EarthDistance,
     Trigrams,
     Unaccent,
+    PostGis,
+    Vector,
 }
 
 impl Extension {
     /// Each comes after the one that it requires.
-    pub const ALL: [Extension; 5] =
-        [Extension::Citext, Extension::Cube, Extension::EarthDistance, Extension::Trigrams, Extension::Unaccent];
+    pub const ALL: [Extension; 7] = [
+        Extension::Citext,
+        Extension::Cube,
+        Extension::EarthDistance,
+        Extension::Trigrams,
+        Extension::Unaccent,
+        Extension::PostGis,
+        Extension::Vector,
+    ];
 
     pub fn named(name: &str) -> Option<Extension> {
         Extension::ALL.into_iter().find(|own| own.name() == name)
@@ -32,6 +44,8 @@ impl Extension {
             Extension::EarthDistance => "earthdistance",
             Extension::Trigrams => "pg_trgm",
             Extension::Unaccent => "unaccent",
+            Extension::PostGis => "postgis",
+            Extension::Vector => "vector",
         }
     }
 
@@ -39,8 +53,8 @@ impl Extension {
         (self == Extension::EarthDistance).then_some(Extension::Cube)
     }
 
-    pub fn ty(self) -> Option<PgType> {
-        PgType::all().find(|ty| ty.extension() == Some(self))
+    pub fn types(self) -> impl Iterator<Item = PgType> {
+        PgType::all().filter(move |ty| ty.extension() == Some(self))
     }
 }
 
@@ -51,8 +65,51 @@ impl PgType {
             PgType::Citext => Some(Extension::Citext),
             PgType::Cube => Some(Extension::Cube),
             PgType::Earth => Some(Extension::EarthDistance),
+            PgType::Geometry(_) | PgType::Geography(_) | PgType::Box2d => Some(Extension::PostGis),
+            PgType::Vector(_) => Some(Extension::Vector),
             _ => None,
         }
+    }
+
+    /// The modifier of an extension's type, as `atttypmod` has it.
+    pub(super) fn own_modifier(&self) -> Option<u32> {
+        if let PgType::Geometry(own) | PgType::Geography(own) | PgType::Vector(own) = self { *own } else { None }
+    }
+
+    /// Replaces the modifier of an extension's type. Other types stay as they are.
+    pub fn with_own_modifier(&self, modifier: Option<u32>) -> PgType {
+        match self {
+            PgType::Geometry(_) => PgType::Geometry(modifier),
+            PgType::Geography(_) => PgType::Geography(modifier),
+            PgType::Vector(_) => PgType::Vector(modifier),
+            other => other.clone(),
+        }
+    }
+
+    /// The same, given the words in the parentheses after its name.
+    ///
+    /// # Errors
+    /// `22023` for words that it does not take, and `0A000` for shapes that are left out.
+    pub fn modified_by(&self, words: &[impl AsRef<str>]) -> Result<PgType> {
+        let words = words.iter().map(|word| word.as_ref().trim()).collect::<Vec<_>>();
+        Ok(self.with_own_modifier(match self {
+            _ if words.is_empty() => None,
+            PgType::Geometry(_) => Some(Modifier::parse(&words, false)?.0),
+            PgType::Geography(_) => Some(Modifier::parse(&words, true)?.0),
+            PgType::Vector(_) => Some(super::vector::dimensions(&words)?),
+            _ => None,
+        }))
+    }
+
+    /// Applies that modifier to a stored value.
+    pub(crate) fn fitted<'a>(&self, stored: &'a [u8]) -> Result<Cow<'a, [u8]>> {
+        let both = self.own_modifier().zip(self.canonical_bytes());
+        both.map_or(Ok(Cow::Borrowed(stored)), |(modifier, forms)| (forms.fit)(stored, modifier))
+    }
+
+    /// What separates the elements in the text of an array of this type, or in that of this array.
+    pub fn delimiter(&self) -> u8 {
+        if matches!(self.innermost().0, PgType::Geometry(_) | PgType::Geography(_)) { b':' } else { b',' }
     }
 
     /// Whether a user's type of the same name comes first. Databases may have had such a type before this one was built in.

@@ -3,6 +3,7 @@
 use super::{TYPES, TimeLimits};
 use crate::TimeContext;
 use proto::Result;
+use std::borrow::Cow;
 
 pub(super) struct Facts {
     pub internal_name: &'static str,
@@ -17,6 +18,7 @@ pub(super) struct Facts {
     pub has_bloom_filters: bool,
     pub precision: Precision,
     pub canonical_text: Option<&'static CanonicalText>,
+    pub canonical_bytes: Option<&'static CanonicalBytes>,
 }
 
 /// `pg_type.typcategory`.
@@ -66,6 +68,18 @@ impl CanonicalText {
     }
 }
 
+/// The forms of a type whose columns are binary, because its text would be slow to compute with.
+pub struct CanonicalBytes {
+    pub(crate) from_text: fn(&str) -> Result<Vec<u8>>,
+    pub(crate) from_binary: fn(&[u8]) -> Result<Vec<u8>>,
+    pub(crate) write_text: fn(&[u8], &mut Vec<u8>),
+    pub(crate) write_binary: fn(&[u8], &mut Vec<u8>),
+    pub(crate) fit: Fit,
+}
+
+/// Checks a stored value against a modifier, and may adapt it.
+type Fit = fn(&[u8], u32) -> Result<Cow<'_, [u8]>>;
+
 pub(super) const fn facts(name: &'static str, oid: u32, array_oid: u32, len: i16, category: Category) -> Facts {
     Facts {
         internal_name: name,
@@ -78,6 +92,7 @@ pub(super) const fn facts(name: &'static str, oid: u32, array_oid: u32, len: i16
         has_bloom_filters: false,
         precision: Precision::None,
         canonical_text: None,
+        canonical_bytes: None,
     }
 }
 
@@ -96,6 +111,10 @@ impl Facts {
 
     pub const fn precision(self, precision: Precision) -> Facts {
         Facts { precision, ..self }
+    }
+
+    pub const fn encoded_as(self, bytes: &'static CanonicalBytes) -> Facts {
+        Facts { canonical_bytes: Some(bytes), ..self }
     }
 
     pub const fn stored_as(self, text: &'static CanonicalText) -> Facts {

@@ -40,6 +40,7 @@ impl PgType {
             PgType::Composite(fields) => {
                 DataType::Struct(fields.iter().map(|(name, ty)| ty.field(name, true)).collect())
             }
+            ty if ty.canonical_bytes().is_some() => DataType::Binary,
             _ => DataType::Utf8,
         }
     }

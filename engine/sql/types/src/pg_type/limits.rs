@@ -4,7 +4,7 @@
 use super::PgType;
 use crate::calendar::{PG_EPOCH_US, US_PER_HOUR, US_PER_MINUTE};
 use crate::{TimeContext, numeric};
-use arrow::array::{ArrayRef, AsArray, ListArray, PrimitiveArray, StringArray};
+use arrow::array::{ArrayRef, AsArray, BinaryArray, ListArray, PrimitiveArray, StringArray};
 use arrow::datatypes::{
     IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
 };
@@ -147,6 +147,10 @@ pub fn limited_column(column: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
     let (ty, limits) = match ty {
         PgType::Limited(ty, limits) => (ty, limits),
         ty if ty.is_wide() => return numeric::limited(column, ty),
+        ty if ty.own_modifier().is_some() => {
+            let fitted = column.as_binary::<i32>().iter().map(|value| value.map(|value| ty.fitted(value)).transpose());
+            return Ok(Arc::new(fitted.collect::<Result<Vec<_>>>()?.into_iter().collect::<BinaryArray>()));
+        }
         PgType::Array(element) if element.without_limits().is_some() => {
             let (_, offsets, values, nulls) = column.as_list::<i32>().clone().into_parts();
             let (field, values) = (Arc::new(element.field("item", true)), limited_column(&values, element)?);

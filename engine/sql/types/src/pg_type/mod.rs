@@ -3,7 +3,7 @@
 //! `facts` says what a row declares. `properties` answers questions about a type, `spelling` reads and writes its name, and
 //! `fields` maps it to Arrow. `stored` has its form in the catalog.
 //! `limits`, `range_type` and `user_type` are parts of variants, and `extension` has the extensions.
-//! Each of the other modules has the [`CanonicalText`] of a type.
+//! Each of the other modules has the [`CanonicalText`] or the [`CanonicalBytes`] of a type.
 
 mod catalog_names;
 mod extension;
@@ -24,14 +24,16 @@ mod macaddr;
 pub mod money;
 pub mod network;
 pub mod point;
+pub mod shapes;
 pub mod text_search;
 pub mod tid;
 pub mod time_with_zone;
 mod uuid;
+pub mod vector;
 
 pub use catalog_names::is_name_in_pg_catalog;
 pub use extension::Extension;
-pub use facts::{CanonicalText, Category};
+pub use facts::{CanonicalBytes, CanonicalText, Category};
 pub use fields::PG_TYPE;
 pub use limits::{IntervalFields, TimeLimits, limited_column};
 pub use range_type::RangeType;
@@ -123,6 +125,12 @@ pub enum PgType {
     /// Unlike the other object identifier types, it is held as its name.
     Regconfig,
     JsonPath,
+    /// The number is a `geometry::Modifier`.
+    Geometry(Option<u32>),
+    Geography(Option<u32>),
+    Box2d,
+    /// With its number of dimensions.
+    Vector(Option<u32>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -239,6 +247,10 @@ builtin_types! {
     Citext => facts("citext", 15_150, 15_151, -1, String),
     Cube => facts("cube", 15_152, 15_153, -1, User).stored_as(&cube::CUBE),
     Earth => facts("earth", 15_154, 15_155, -1, User).stored_as(&cube::EARTH),
+    Geometry(None) => facts("geometry", 15_156, 15_157, -1, User).encoded_as(&shapes::GEOMETRY),
+    Geography(None) => facts("geography", 15_158, 15_159, -1, User).encoded_as(&shapes::GEOGRAPHY),
+    Box2d => facts("box2d", 15_160, 15_161, -1, User).encoded_as(&shapes::BOX),
+    Vector(None) => facts("vector", 15_162, 15_163, -1, User).encoded_as(&vector::BYTES),
     Polymorphic(Polymorphic::Array) => facts("anyarray", 2277, 0, -1, Pseudo),
     Polymorphic(Polymorphic::Element) => facts("anyelement", 2283, 0, 4, Pseudo),
     Polymorphic(Polymorphic::NonArray) => facts("anynonarray", 2776, 0, 4, Pseudo),

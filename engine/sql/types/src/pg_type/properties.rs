@@ -1,7 +1,10 @@
 //! What the other crates ask about a type: its facts, its modifiers and its parts.
 
 use super::limits::PRECISION_MAX;
-use super::{CanonicalText, Category, Facts, PgType, Precision, RangeType, TYPES, TimeLimits, UserType, listed_facts};
+use super::{
+    CanonicalBytes, CanonicalText, Category, Facts, PgType, Precision, RangeType, TYPES, TimeLimits, UserType,
+    listed_facts,
+};
 use arrow::datatypes::DECIMAL128_MAX_PRECISION;
 
 impl PgType {
@@ -23,6 +26,9 @@ impl PgType {
             PgType::Bpchar(_) => &PgType::Bpchar(None),
             PgType::Bit(_) => &PgType::Bit(None),
             PgType::Varbit(_) => &PgType::Varbit(None),
+            PgType::Geometry(_) => &PgType::Geometry(None),
+            PgType::Geography(_) => &PgType::Geography(None),
+            PgType::Vector(_) => &PgType::Vector(None),
             PgType::Composite(_) => &PgType::Record,
             PgType::State(_) => &PgType::Bytea,
             other => other.unlimited(),
@@ -62,6 +68,11 @@ impl PgType {
     /// Its forms, if it is stored as canonical text.
     pub fn canonical_text(&self) -> Option<&'static CanonicalText> {
         self.facts()?.canonical_text
+    }
+
+    /// Its forms, if it is stored as bytes that are no `bytea`.
+    pub fn canonical_bytes(&self) -> Option<&'static CanonicalBytes> {
+        self.facts()?.canonical_bytes
     }
 
     pub fn oid(&self) -> u32 {
@@ -177,6 +188,8 @@ impl PgType {
         match self {
             PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => ty.spelled(),
             PgType::Array(element) => format!("{}[]", element.spelled()),
+            // PostGIS does not show this modifier, although it forbids Z.
+            PgType::Geometry(Some(0)) => "geometry(Geometry)".to_owned(),
             other => other.to_string(),
         }
     }
@@ -212,6 +225,7 @@ impl PgType {
         match self {
             PgType::Limited(ty, _) => Some(*ty.clone()),
             ty if ty.is_wide() => Some(PgType::Numeric(None)),
+            ty if ty.own_modifier().is_some() => Some(ty.with_own_modifier(None)),
             PgType::Array(element) => Some(PgType::Array(Box::new(element.without_limits()?))),
             _ => None,
         }
@@ -226,7 +240,7 @@ impl PgType {
             PgType::Varbit(_) => PgType::Varbit(None),
             PgType::Numeric(_) => PgType::Numeric(None),
             PgType::Array(element) => PgType::Array(Box::new(element.without_modifiers())),
-            other => other.clone(),
+            other => other.with_own_modifier(None),
         }
     }
 
@@ -327,7 +341,7 @@ impl PgType {
                 PgType::Interval => limits.interval_modifier(),
                 _ => limits.precision.map_or(-1, i32::from),
             },
-            _ => -1,
+            other => other.own_modifier().map_or(-1, u32::cast_signed),
         }
     }
 

@@ -45,7 +45,8 @@ impl PgType {
                 PgType::Numeric(Some((u16::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
             }
             (ty, Some(_)) if ty.row().precision == Precision::BelowMax => return None,
-            (ty, _) => ty,
+            (ty, Some(text)) => ty.modified_by(&text.split(',').collect::<Vec<_>>()).ok()?,
+            (ty, None) => ty,
         })
     }
 }
@@ -87,7 +88,12 @@ impl fmt::Display for PgType {
             PgType::Enum(ty) | PgType::UserRange(ty) | PgType::Row(ty) => f.write_str(&ty.name),
             PgType::Varchar(Some(n)) => write!(f, "character varying({n})"),
             PgType::Bpchar(Some(n)) => write!(f, "character({n})"),
-            PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) => write!(f, "{}({n})", self.row().name),
+            PgType::Bit(Some(n)) | PgType::Varbit(Some(n)) | PgType::Vector(Some(n)) => {
+                write!(f, "{}({n})", self.row().name)
+            }
+            PgType::Geometry(Some(own @ 1..)) | PgType::Geography(Some(own)) => {
+                write!(f, "{}({})", self.row().name, geometry::Modifier(*own))
+            }
             PgType::Numeric(Some((precision, scale))) => write!(f, "numeric({precision},{scale})"),
             PgType::Limited(ty, limits) => {
                 let name = ty.row().name;

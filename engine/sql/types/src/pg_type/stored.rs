@@ -12,7 +12,9 @@ impl Serialize for PgType {
 impl<'de> Deserialize<'de> for PgType {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PgType, D::Error> {
         let ty = PgType::deserialize(deserializer)?;
-        if matches!(ty, PgType::TsVector | PgType::TsQuery | PgType::Regconfig | PgType::JsonPath) {
+        if matches!(ty, PgType::TsVector | PgType::TsQuery | PgType::Regconfig | PgType::JsonPath)
+            || ty.canonical_bytes().is_some()
+        {
             proto::version::note_addition(format_args!("type {ty}"));
         }
         Ok(ty)

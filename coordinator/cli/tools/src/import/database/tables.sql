@@ -6,7 +6,7 @@ FROM schemas ORDER BY 1;
 
 -- step: extensions
 SELECT format('extension %I', extname), NULL, ARRAY[format('CREATE EXTENSION IF NOT EXISTS %I%s', extname,
-    CASE WHEN extname IN ('citext', 'cube', 'earthdistance', 'pg_trgm') THEN ' SCHEMA ' || extnamespace::regnamespace END)], NULL
+    CASE WHEN extname IN ('citext', 'cube', 'earthdistance', 'pg_trgm', 'postgis', 'vector') THEN ' SCHEMA ' || extnamespace::regnamespace END)], NULL
 FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_stat_statements') ORDER BY 1;
 
 -- step: types

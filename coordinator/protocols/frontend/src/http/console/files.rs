@@ -12,7 +12,10 @@ macro_rules! files {
 const PAGE: (&str, &str) = ("/", include_str!("../../../console/index.html"));
 const FILES: &[(&str, &str)] = files![
     "charts/chart.js",
+    "charts/layers.js",
+    "charts/map.js",
     "charts/plot.js",
+    "charts/projection.js",
     "charts/series.js",
     "cluster/alerts.js",
     "cluster/chunks.js",
@@ -37,6 +40,7 @@ const FILES: &[(&str, &str)] = files![
     "saved.js",
     "schema.js",
     "server.js",
+    "shapes.js",
     "table.js",
     "values.js",
     "workbench.js",

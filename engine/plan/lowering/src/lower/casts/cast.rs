@@ -49,6 +49,11 @@ pub(crate) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
     if to.innermost().0.is_object() && is_text_form(from) {
         return objects::oids(value, from, to, context);
     }
+    if from.innermost().0.canonical_bytes().is_some() && is_text_form(to) {
+        let (printed, dimensions) = if matches!(to, PgType::Array(_)) { from.innermost() } else { (from, 0) };
+        let texts = (0..dimensions).fold(PgType::Text, |ty, _| PgType::Array(Box::new(ty)));
+        return cast(computed("value_text", vec![value, name_of(printed)], context)?, &texts, to, coercion, context);
+    }
     // First the type, then its limits.
     if let Some(plain) = to.without_limits() {
         let value = convert(cast(value, from, &plain, coercion, context)?, &plain.arrow(), context)?;
@@ -106,6 +111,13 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
             let length = Value::literal(i64::from(length.unwrap_or(1)));
             computed("bits_of_integer", vec![convert(value, &DataType::Int64, context)?, length], context)
         }
+        (PgType::Array(element), PgType::Vector(_)) if **element != PgType::Float4 => {
+            if from.innermost().1 > 1 {
+                return Err(raise(Error::new(SqlState::DATA_EXCEPTION, "array must be 1-D")));
+            }
+            let floats = PgType::Array(Box::new(PgType::Float4));
+            to_scalar(cast(value, from, &floats, coercion, context)?, &floats, to, coercion, context)
+        }
         _ if let Some(function) = tree::signatures::cast_function(from, to) => Value::call(function, vec![value]),
         _ if let Some(range) = from.as_multirange().filter(|range| range.has_times()) => {
             through_text(range_call("multirange_out", vec![value], range)?)
@@ -130,12 +142,14 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
             let held_as = as_decimal(value.data_type()).unwrap_or(NUMERIC);
             convert(value, &held_as, context)
         }
-        _ if wanted == DataType::Utf8 => to_text(value, from, to, coercion, context),
+        _ if wanted == DataType::Utf8 || (to.canonical_bytes().is_some() && !from.same_as(to)) => {
+            to_text(value, from, to, coercion, context)
+        }
         _ => convert(value, &wanted, context),
     }
 }
 
-/// Casts to any of the types that Arrow holds as text.
+/// Casts to any of the types that Arrow holds as text, or through text to one with bytes of its own.
 fn to_text(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
     let is_as_it_is = keeps_text(from, to);
     if is_as_it_is && value.data_type().is_string() {
@@ -173,6 +187,9 @@ fn length_checked(texts: Value, to: &PgType, coercion: Coercion, context: &Conte
 fn to_array(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
     let PgType::Array(element) = to else { unreachable!("the caller has looked at the type") };
     let (given, leaf) = (from.innermost().0.unlimited(), to.innermost().0);
+    if let Some(function) = tree::signatures::cast_function(from, to) {
+        return Value::call(function, vec![value]);
+    }
     let is_list = class(value.data_type()) == Class::List;
     if is_list && has_own_cast(given, leaf) {
         let message = format!("a cast of an array from {given} to {leaf}");

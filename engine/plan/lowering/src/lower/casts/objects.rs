@@ -21,6 +21,7 @@ const PRINTERS: &[&str] = &[
     "concat",
     "concat_ws",
     "format",
+    "geojson_feature",
     "json_array",
     "json_build_array",
     "json_build_object",
@@ -66,7 +67,15 @@ pub(crate) fn printed_arguments<'a>(function: &Signature, args: &'a [tree::Expr]
     };
     // These two quote a cast to text, which for an address differs from its output.
     let casts = matches!(function.name, "quote_literal" | "quote_nullable");
-    let wanted = |ty: &PgType| if casts && *ty == PgType::Inet { Some(PgType::Text) } else { printed_type(ty) };
+    // These would take a shape or a vector for a `bytea`.
+    let wanted = |ty: &PgType| match ty.innermost() {
+        (PgType::Inet, 0) if casts => Some(PgType::Text),
+        (own, _) if casts && own.canonical_bytes().is_some() => Some(PgType::Text),
+        (own, dimensions) if function.name == "array_to_string" && own.canonical_bytes().is_some() => {
+            Some((0..dimensions).fold(PgType::Text, |ty, _| PgType::Array(Box::new(ty))))
+        }
+        _ => printed_type(ty),
+    };
     if args.iter().all(|arg| wanted(&arg.ty).is_none()) || !is_printer() {
         return Cow::Borrowed(args);
     }

@@ -159,7 +159,7 @@ fn written_elements(array: &tree::Expr) -> Option<Cow<'_, [tree::Expr]>> {
                 Some(text) => tree::Expr::constant(ty.clone(), text),
                 None => tree::Expr::null(ty.clone()),
             };
-            split_array(text).ok()?.into_iter().map(constant).collect()
+            split_array(text, ty).ok()?.into_iter().map(constant).collect()
         }
         ExprKind::Cast(inner, coercion) => {
             let cast = |element: &tree::Expr| {

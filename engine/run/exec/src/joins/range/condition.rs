@@ -1,17 +1,18 @@
 //! Finds the inequalities between the two sides in the condition of a join.
 
+use super::boxes;
+use super::operand::{built_in, of_one_side};
 use crate::fragment::shards::column;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::datatypes::DataType;
-use datafusion::common::{JoinSide, ScalarValue};
+use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Literal};
 use datafusion::physical_expr::{ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use functions::internal::first_of_group::NEAREST_MATCHES;
 use lowering::in_turn::unguarded;
-use semantics::plans::replace_physical_columns;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -25,6 +26,8 @@ pub struct Inequality {
     pub is_strict: bool,
     /// The conjunct of the condition that it is. `None` if it only follows from one: then it also holds where an operand is NULL.
     pub conjunct: Option<usize>,
+    /// The operands are the boxes of shapes. It compares the southern edge of the lesser with the northern edge of the other.
+    pub is_of_boxes: bool,
 }
 
 /// Each row of one side needs only its first matches, in the order of a column of the other side.
@@ -59,7 +62,18 @@ impl JoinDef {
         };
         let parts = split_conjunction(filter.expression()).into_iter().enumerate();
         let all = parts.flat_map(|(at, part)| implied(unguarded(part), Some(at), filter));
-        all.filter(|found| self.are_comparable(&found.operands)).collect()
+        let boxes =
+            split_conjunction(filter.expression()).into_iter().find_map(|part| boxes::implied(unguarded(part), filter));
+        let of_boxes = boxes.into_iter().flat_map(|operands| {
+            [LEFT, RIGHT].map(|lesser| Inequality {
+                operands: operands.clone(),
+                lesser,
+                is_strict: false,
+                conjunct: None,
+                is_of_boxes: true,
+            })
+        });
+        all.filter(|found| self.are_comparable(&found.operands)).chain(of_boxes).collect()
     }
 
     fn are_comparable(&self, operands: &[Expr; 2]) -> bool {
@@ -95,7 +109,13 @@ impl Inequality {
     fn new(lesser: &Expr, greater: &Expr, filter: &JoinFilter) -> Option<Inequality> {
         let ((lesser, own), (greater, other)) = (of_one_side(lesser, filter)?, of_one_side(greater, filter)?);
         let operands = if lesser == LEFT { [own, other] } else { [other, own] };
-        (lesser != greater).then_some(Inequality { operands, lesser, is_strict: false, conjunct: None })
+        (lesser != greater).then_some(Inequality {
+            operands,
+            lesser,
+            is_strict: false,
+            conjunct: None,
+            is_of_boxes: false,
+        })
     }
 }
 
@@ -171,21 +191,4 @@ fn overlapping(call: &ScalarFunctionExpr, filter: &JoinFilter) -> Option<[[Expr;
 /// Whether the values are integers that a `bigint` holds in the same order.
 pub(super) fn is_whole(ty: &DataType) -> bool {
     ty.is_signed_integer() || matches!(ty, DataType::Date32 | DataType::Timestamp(..) | DataType::Time64(_))
-}
-
-/// A user's function may have the name of a built-in one.
-fn built_in(expr: &Expr) -> Option<&ScalarFunctionExpr> {
-    let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    call.fun().inner().is::<functions::scalar::Function>().then_some(call)
-}
-
-/// The only side that a part of `filter` reads, and the same expression over the rows of that side.
-fn of_one_side(expr: &Expr, filter: &JoinFilter) -> Option<(usize, Expr)> {
-    let mut is_read = [false; 2];
-    let moved = replace_physical_columns(expr, |column| {
-        let origin = &filter.column_indices()[column.index()];
-        is_read[usize::from(origin.side == JoinSide::Right)] = true;
-        Ok(Arc::new(Column::new(column.name(), origin.index)))
-    });
-    (is_read[LEFT] != is_read[RIGHT]).then_some((usize::from(is_read[RIGHT]), moved.ok()?))
 }

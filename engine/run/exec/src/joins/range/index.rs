@@ -3,10 +3,11 @@
 //! Operands become integers such that each inequality reads `indexed <= searching`. So the first one leaves a prefix of a key's entries.
 //! The tree has the least second value of each subtree, which for intervals stands for the greatest upper end.
 
+use super::boxes;
 use super::condition::{Inequality, is_whole};
 use crate::columns::sort::in_order;
 use crate::joins::NONE;
-use crate::joins::definition::{JoinDef, values};
+use crate::joins::definition::{Expr, JoinDef, values};
 use crate::joins::keys::{Keys, rows_by_key};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::cast;
@@ -14,6 +15,7 @@ use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use arrow::row::{Row, RowConverter, Rows, SortField};
 use datafusion::common::Result;
 use datafusion::common::float_semantics::normalize_floats;
+use functions::extensions::postgis::bounds::Ends;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -33,6 +35,9 @@ pub(super) struct Index {
     tree: Vec<Vec<i64>>,
     /// The least second value from the first entry of the key up to this one.
     least: Vec<i64>,
+    /// In a join of shapes, the box of each entry, and what computes those of the other side.
+    boxes: Vec<Ends>,
+    other_boxes: Option<Expr>,
 }
 
 /// The rows of a batch as an index sees them.
@@ -40,6 +45,8 @@ pub(super) struct Points {
     /// `NONE` for a row that matches nothing.
     keys: Vec<u32>,
     values: Vec<[i64; 2]>,
+    /// It is empty unless the index has boxes too.
+    boxes: Vec<Ends>,
     /// Otherwise the inequalities remain to be checked.
     pub has_values: bool,
 }
@@ -48,6 +55,7 @@ pub(super) struct Points {
 pub(super) struct Candidates {
     pub entries: Range<usize>,
     second_max: i64,
+    row: usize,
 }
 
 /// Turns the operands of an inequality into integers.
@@ -66,8 +74,9 @@ impl Index {
             let (all, firsts) = Keys::new(&values(&join.keys[side], &rows)?, join.null_equality)?;
             (keys, points.keys) = (Some(all), firsts);
         }
-        let mut scales = None;
-        if let Some(operands) = operands(inequalities.iter(), side, &rows) {
+        let shapes = join.inequalities().into_iter().find(|it| it.is_of_boxes).map(|it| it.operands);
+        let (mut scales, boxes) = (None, shapes.as_ref().and_then(|both| evaluated(&both[side], &rows)));
+        if let Some(operands) = operands(inequalities.iter(), side, &rows, boxes.as_ref()) {
             let all = inequalities.iter().zip(&operands).map(|(inequality, values)| Scale::new(inequality, values));
             points.place(scales.insert(all.collect::<Result<Vec<_>>>()?), &operands, side, false)?;
         }
@@ -90,7 +99,10 @@ impl Index {
             (level.len() > FAN_OUT).then(|| nodes.collect())
         };
         let tree = std::iter::successors(Some(seconds), above).collect();
-        Ok(Index { rows, side, keys, starts, scales, entries, tree, least })
+        let other_boxes = boxes.as_ref().and(shapes).map(|both| Arc::clone(&both[1 - side]));
+        let boxes =
+            boxes.iter().map(boxes::all).flat_map(|all| entries.iter().map(|(_, row)| all[*row as usize])).collect();
+        Ok(Index { rows, side, keys, starts, scales, entries, tree, least, boxes, other_boxes })
     }
 
     /// `batch` is of the other side.
@@ -102,8 +114,10 @@ impl Index {
         if let Some(keys) = &self.keys {
             points.keys = keys.find(&values(&join.keys[side], batch)?)?;
         }
+        let boxes = self.other_boxes.as_ref().and_then(|boxes| evaluated(boxes, batch));
+        points.boxes = boxes.as_ref().map(boxes::all).unwrap_or_default().to_vec();
         if let Some(scales) = &self.scales
-            && let Some(operands) = operands(scales.iter().map(|scale| &scale.inequality), side, batch)
+            && let Some(operands) = operands(scales.iter().map(|scale| &scale.inequality), side, batch, boxes.as_ref())
         {
             points.place(scales, &operands, self.side, true)?;
         }
@@ -115,7 +129,7 @@ impl Index {
     pub fn candidates(&self, points: &Points, row: usize, near: usize) -> Candidates {
         let (key, [first_max, second_max]) = (points.keys[row], points.values[row]);
         if key == NONE {
-            return Candidates { entries: 0..0, second_max };
+            return Candidates { entries: 0..0, second_max, row };
         }
         let (start, end) = (self.starts[key as usize] as usize, self.starts[key as usize + 1] as usize);
         let (own, near) = (&self.entries[start..end], near.clamp(start, end) - start);
@@ -126,13 +140,19 @@ impl Index {
             true => around.start + own[around].iter().filter(|entry| passes(entry)).count(),
             false => own.partition_point(passes),
         };
-        Candidates { entries: start..start + count, second_max }
+        Candidates { entries: start..start + count, second_max, row }
     }
 
-    /// Takes the last entry that also satisfies the second inequality.
+    /// Takes the last entry that also satisfies the second inequality, and whose box overlaps that of the searching row.
     #[inline]
-    pub fn take(&self, candidates: &mut Candidates) -> Option<usize> {
-        let Candidates { entries, second_max } = candidates;
+    pub fn take(&self, candidates: &mut Candidates, points: &Points) -> Option<usize> {
+        let Some(own) = points.boxes.get(candidates.row) else { return self.take_in_range(candidates) };
+        std::iter::from_fn(|| self.take_in_range(candidates)).find(|entry| boxes::overlap(&self.boxes[*entry], own))
+    }
+
+    #[inline]
+    fn take_in_range(&self, candidates: &mut Candidates) -> Option<usize> {
+        let Candidates { entries, second_max, .. } = candidates;
         if entries.start >= entries.end || self.least[entries.end - 1] > *second_max {
             entries.end = 0;
             return None;
@@ -163,7 +183,12 @@ impl Index {
 
 impl Points {
     fn new(rows_count: usize, key: u32, unbounded: i64) -> Points {
-        Points { keys: vec![key; rows_count], values: vec![[unbounded; 2]; rows_count], has_values: false }
+        Points {
+            keys: vec![key; rows_count],
+            values: vec![[unbounded; 2]; rows_count],
+            boxes: Vec::new(),
+            has_values: false,
+        }
     }
 
     fn place(&mut self, scales: &[Scale], operands: &[ArrayRef], indexed: usize, is_searching: bool) -> Result<()> {
@@ -224,8 +249,24 @@ impl Scale {
 }
 
 /// `None` if one fails. The error is the join's only if the whole condition raises it for a pair of rows.
-fn operands<'a>(of: impl Iterator<Item = &'a Inequality>, side: usize, batch: &RecordBatch) -> Option<Vec<ArrayRef>> {
-    values(&of.map(|inequality| Arc::clone(&inequality.operands[side])).collect::<Vec<_>>(), batch).ok()
+fn operands<'a>(
+    of: impl Iterator<Item = &'a Inequality>,
+    side: usize,
+    batch: &RecordBatch,
+    boxes: Option<&ArrayRef>,
+) -> Option<Vec<ArrayRef>> {
+    of.map(|it| {
+        if it.is_of_boxes {
+            Some(boxes::edges(boxes?, it.lesser == side))
+        } else {
+            evaluated(&it.operands[side], batch)
+        }
+    })
+    .collect()
+}
+
+fn evaluated(operand: &Expr, batch: &RecordBatch) -> Option<ArrayRef> {
+    values(std::slice::from_ref(operand), batch).ok()?.pop()
 }
 
 fn converter(columns: &[ArrayRef]) -> Result<RowConverter> {

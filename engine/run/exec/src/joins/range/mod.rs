@@ -1,12 +1,14 @@
 //! The range join: any number of equalities, and one or two inequalities that `condition` finds. One side is held in memory under an
 //! `index`, and the rows of the other `search` it. That costs a bisection for each row, plus its matches. The rest of the condition is
-//! computed only for these.
+//! computed only for these. `boxes` brings joins of shapes into this form.
 //!
 //! A search can stop early: after one match in a semi, anti or mark join, and after the nearest ones if the plan says so. If it is the held
 //! rows that need so few, the roles change. The other side is indexed a block at a time, and the held rows search each block.
 
+mod boxes;
 mod condition;
 mod index;
+mod operand;
 mod search;
 
 pub use condition::Inequality;
@@ -20,6 +22,7 @@ use datafusion::common::hash_utils::{RandomState, create_hashes};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{conjunction_opt, split_conjunction};
 use datafusion::physical_plan::metrics::Time;
+use functions::scalar::copies::{STEP_BYTES, longest_bytes, may_be_long};
 use futures::{StreamExt, TryStreamExt, future, stream};
 use index::Index;
 use resources::blocks::{Batches, Block, Input, keeping, listed};
@@ -61,9 +64,19 @@ pub fn keys_suffice(join: &JoinDef, left: &[RecordBatch]) -> Result<bool> {
     Ok(pairs_count <= KEY_ROWS_MEAN_MAX * rows_count)
 }
 
+/// No row has more in values of varying length.
+fn row_bytes(rows: &RecordBatch) -> usize {
+    rows.columns()
+        .iter()
+        .filter(|column| may_be_long(column.data_type()))
+        .map(|column| longest_bytes(column.as_ref()))
+        .sum()
+}
+
 /// A join with all rows of one side.
 pub struct RangeJoin {
     held: Arc<Held>,
+    held_row_bytes: usize,
     inequalities: Vec<Inequality>,
     /// The condition without them.
     rest: Option<Expr>,
@@ -94,7 +107,14 @@ impl RangeJoin {
             None => (Wanted::Any, !join.tracks(held_side)),
         };
         let index = is_indexed.then(|| Index::new(held.rows.clone(), held_side, join, &inequalities).map(Arc::new));
-        Ok(Arc::new(RangeJoin { held, inequalities, rest, wanted, index: index.transpose()? }))
+        Ok(Arc::new(RangeJoin {
+            held_row_bytes: row_bytes(&held.rows),
+            held,
+            inequalities,
+            rest,
+            wanted,
+            index: index.transpose()?,
+        }))
     }
 
     /// The result for one stream of the other side. It is in the order of `rows` where a hash join's is, unless only the nearest
@@ -164,6 +184,9 @@ impl Work {
     /// The pairs that are in the result. It notes in `matched` which rows of `side` have a match.
     fn matches(&self, search: Search, pads: bool, side: usize, matched: Arc<[AtomicBool]>) -> Batches {
         let (Work { of, busy, .. }, pairs_max) = (self.clone(), self.context.session_config().batch_size());
+        // Each pair gets a copy of its values, and a polygon may have megabytes.
+        let row_bytes = of.held_row_bytes + row_bytes(search.sides()[1 - of.held.side]);
+        let pairs_max = (STEP_BYTES / row_bytes.max(1)).clamp(1, pairs_max);
         let advance = move |search: &mut Search| -> Result<RecordBatch> {
             let _busy = busy.timer();
             let pairs = search.advance(pairs_max, pads, |search, tried| of.check(search, tried))?;

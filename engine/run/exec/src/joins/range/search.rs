@@ -78,7 +78,7 @@ impl Search {
         {
             let start = entries.len();
             let quota = cursor.quota.min(pairs_max - start);
-            entries.extend(std::iter::from_fn(|| index.take(&mut cursor.candidates)).take(quota));
+            entries.extend(std::iter::from_fn(|| index.take(&mut cursor.candidates, &self.points)).take(quota));
             tried[own].resize(entries.len(), cursor.row);
             turns.push((cursor, start..entries.len()));
         }
@@ -118,7 +118,7 @@ impl Search {
         let capacity = pairs_max.min(self.rows.len());
         let (mut indexed, mut searching) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         'rows: while let Some(mut cursor) = self.unfinished.pop().or_else(|| self.begin()) {
-            while let Some(entry) = self.index.take(&mut cursor.candidates) {
+            while let Some(entry) = self.index.take(&mut cursor.candidates, &self.points) {
                 if indexed.len() == pairs_max {
                     cursor.candidates.entries.end = entry + 1;
                     self.unfinished.push(cursor);
