@@ -101,3 +101,17 @@ fn quick_relations_and_distances_equal_the_general_ones() {
         }
     }
 }
+
+/// The matrices are those of PostGIS 3.6.
+#[test]
+fn a_crossing_of_three_edges_neither_makes_nor_loses_a_shared_piece() {
+    let (start, end) = ("2.658820404355477 1.9429886110178896", "-0.9495243818304973 -0.17173350107850457");
+    let across = "-0.2632360802353985 0.9305729542157478,1.8143744656083687 -1.22882173058735,0 0,-0.2632360802353985 0.9305729542157478";
+    for [a, b, expected] in [
+        ["MULTILINESTRING((0 3,-3 -1,3 -3,0 3),(0 -2,3 2,-1 1,3 0))", "POLYGON((-3 -3,3 2,3 1,-3 -3))", "101FF0212"],
+        [&format!("LINESTRING({start},{end})"), &format!("MULTILINESTRING(({end},{start}),({across}))"), "1FFF0F1F2"],
+        ["LINESTRING(0 0,4 0)", "MULTILINESTRING((0 0,1 0),(4 0,2 0))", "101F0FFF2"],
+    ] {
+        assert_eq!(relate::matrix(&wkt::parse(a).unwrap(), &wkt::parse(b).unwrap()).unwrap(), expected, "{a}");
+    }
+}
