@@ -19,6 +19,7 @@ async fn random_shapes_and_vectors_answer_as_on_postgis() {
     let (_cluster, ours) = start(Shape::Embedded).await;
     let theirs = connect(&scratch_database(&postgres()).await).await.unwrap();
     theirs.run(&format!("{EXTENSIONS}; SET jit = off")).await;
+    theirs.run(include_str!("consistency.sql")).await;
     let mut report = Report::default();
     for seed in Budget::from_environment(3).seeds() {
         println!("SERIATIM_SEED={seed}");

@@ -10,6 +10,7 @@
 
 mod bounds;
 pub mod construct;
+mod contact;
 mod digits;
 pub mod geojson;
 mod modifier;

@@ -1,24 +1,43 @@
 //! The order of shapes. Empty ones come first, and the others follow the Hilbert curve through the centers of their boxes.
 
-use crate::{Bounds, Part, srid, wkb};
+use crate::sphere::{Spherical, position};
+use crate::{Bounds, Part, Shape, srid, wkb};
 
-/// Bytes that sort as the stored shape does. Shapes at one place on the curve sort by their kinds, counts and coordinates.
-pub fn order_key(stored: &[u8]) -> Vec<u8> {
+/// The curve covers this range of longitudes and of latitudes: degrees for a `geometry`, and radians for a `geography`.
+const ANGLES: [f64; 2] = [512.0, 256.0];
+
+/// Bytes that sort as the stored shape does. Shapes at one place on the curve sort by SRID, dimensions, kind, counts and coordinates.
+pub fn order_key(stored: &[u8], is_geography: bool) -> Vec<u8> {
     let mut contents = Vec::new();
     let place = wkb::decode(stored).ok().and_then(|shape| {
+        contents.extend(shape.srid.to_be_bytes());
+        contents.push(u8::from(shape.has_z));
         write_contents(&shape.part, shape.dimensions(), &mut contents);
-        let Bounds { low, high } = Bounds::of(&shape.part)?.in_single_precision();
-        let center = [0, 1].map(|axis| low[axis].midpoint(high[axis]) as f32);
-        // Between 1 and 2, the bits of floats are spaced evenly.
-        let scaled = |widths: [f64; 2]| [0, 1].map(|axis| (1.5 + f64::from(center[axis]) / widths[axis]) as f32);
-        let [x, y] = match shape.srid {
-            srid::WGS84 => scaled([512.0, 256.0]),
-            srid::WEB_MERCATOR => scaled([67_108_864.0; 2]),
-            _ => center,
-        };
+        let [x, y] = if is_geography { center_on_earth(shape)? } else { center_in_plane(&shape)? };
         Some(hilbert(y.to_bits(), x.to_bits()))
     });
     [&[u8::from(place.is_some())], &place.unwrap_or(0).to_be_bytes()[..], &contents, stored].concat()
+}
+
+fn center_in_plane(shape: &Shape) -> Option<[f32; 2]> {
+    let Bounds { low, high } = Bounds::of(&shape.part)?.in_single_precision();
+    let center = [0, 1].map(|axis| low[axis].midpoint(high[axis]) as f32);
+    Some(match shape.srid {
+        srid::WGS84 => scaled(center.map(f64::from), ANGLES),
+        srid::WEB_MERCATOR => scaled(center.map(f64::from), [67_108_864.0; 2]),
+        _ => center,
+    })
+}
+
+fn center_on_earth(shape: Shape) -> Option<[f32; 2]> {
+    let Bounds { low, high } = Spherical::new(shape).ok()?.bounds()?.in_single_precision();
+    let [x, y, _] = position(std::array::from_fn(|axis| low[axis].midpoint(high[axis])));
+    Some(scaled([x, y].map(f64::to_radians), ANGLES))
+}
+
+/// Between 1 and 2, the bits of floats are spaced evenly.
+fn scaled(center: [f64; 2], widths: [f64; 2]) -> [f32; 2] {
+    [0, 1].map(|axis| (1.5 + center[axis] / widths[axis]) as f32)
 }
 
 fn write_contents(part: &Part, dimensions: usize, out: &mut Vec<u8>) {

@@ -1,12 +1,13 @@
 //! How two shapes lie to each other in the plane, by the DE-9IM model, and whether one is valid.
 
+use crate::contact::Contact;
 use crate::plane::{Planar, check_finite, edges, to_geo};
-use crate::{Kind, Part, Shape, invalid};
+use crate::{Bounds, Kind, Part, Shape, invalid};
 use geo::coordinate_position::CoordPos;
 use geo::dimensions::Dimensions;
 use geo::relate::IntersectionMatrix;
-use geo::sweep::{Cross, Intersections};
-use geo::{Line, LineIntersection, Relate, Validation};
+use geo::sweep::Intersections;
+use geo::{Relate, Validation};
 use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 use std::panic::{UnwindSafe, catch_unwind};
@@ -119,78 +120,32 @@ pub(crate) fn computed(a: &Shape, b: &Shape) -> Result<IntersectionMatrix> {
     }
     check_effort(&[&a.part, &b.part])?;
     let mut letters = letters(&guarded(|| to_geo(&a.part).relate(&to_geo(&b.part)))?);
-    // The library rounds crossings. Where three edges meet, it may invent a shared piece or lose one.
-    let [row, column] =
-        [a, b].map(|shape| usize::from(matches!(shape.part.kind(), Kind::Polygon | Kind::MultiPolygon)));
-    let of_edges = 3 * row + column;
-    if of_edges == 0 || letters.as_bytes()[of_edges] == b'1' {
-        match shared_pieces(a, b) {
-            None if letters.as_bytes()[of_edges] == b'1' => letters.replace_range(of_edges..=of_edges, "0"),
-            Some(are_covered) if of_edges == 0 => {
-                letters.replace_range(0..1, "1");
-                for (outside, is_covered) in [2, 6].into_iter().zip(are_covered) {
-                    letters.replace_range(outside..=outside, if is_covered { "F" } else { "1" });
+    // The library rounds crossings, so it may invent or lose a contact where three edges meet.
+    if let [Some(row), Some(column)] = [a, b].map(|shape| place_of_edges(&shape.part)) {
+        let mut set = |at: usize, letter: &str| letters.replace_range(at..=at, letter);
+        let of_edges = 3 * row + column;
+        match Contact::of(&a.part, &b.part) {
+            Contact::None => set(of_edges, "F"),
+            Contact::Points => set(of_edges, "0"),
+            Contact::Pieces { are_covered } => {
+                set(of_edges, "1");
+                for (outside, is_covered) in [2, 6].into_iter().zip(are_covered).filter(|_| of_edges == 0) {
+                    set(outside, if is_covered { "F" } else { "1" });
                 }
             }
-            _ => {}
         }
     }
     Ok(letters.parse().expect("these are the letters of a matrix"))
 }
 
-/// An edge of one of two shapes, and its position among the edges of both.
-#[derive(Debug, Clone, Copy)]
-struct Edge {
-    line: Line,
-    side: usize,
-    at: usize,
-}
-
-impl Cross for Edge {
-    type Scalar = f64;
-
-    fn line(&self) -> Line {
-        self.line
+/// Edges are the interior of a line and the boundary of a polygon. `None` if it has no length.
+fn place_of_edges(part: &Part) -> Option<usize> {
+    let has_extent = Bounds::of(part).is_some_and(|bounds| bounds.low[..2] != bounds.high[..2]);
+    match part.kind() {
+        Kind::LineString | Kind::MultiLineString if has_extent => Some(0),
+        Kind::Polygon | Kind::MultiPolygon if has_extent => Some(1),
+        _ => None,
     }
-}
-
-/// `None` unless two of their edges have more than a point in common. Otherwise, whether such pieces cover all edges of each shape.
-/// The pieces end at vertices, so nothing is rounded.
-fn shared_pieces(a: &Shape, b: &Shape) -> Option<[bool; 2]> {
-    let mut all = Vec::new();
-    for (side, shape) in [a, b].into_iter().enumerate() {
-        shape.part.each_path(|path| {
-            edges(path)
-                .filter(|line| line.start != line.end)
-                .for_each(|line| all.push(Edge { line, side, at: all.len() }))
-        });
-    }
-    let ends = |line: Line| {
-        if line.start.x_y() < line.end.x_y() {
-            [line.start.x_y(), line.end.x_y()]
-        } else {
-            [line.end.x_y(), line.start.x_y()]
-        }
-    };
-    let mut pieces = Vec::new();
-    for (own, other, common) in Intersections::from_iter(all.clone()) {
-        if let LineIntersection::Collinear { intersection } = common
-            && own.side != other.side
-            && intersection.start != intersection.end
-        {
-            pieces.extend([own.at, other.at].map(|at| (at, ends(intersection))));
-        }
-    }
-    pieces.sort_by(|a, b| a.partial_cmp(b).expect("the coordinates are finite"));
-    let mut covered_to = all.iter().map(|edge| ends(edge.line)[0]).collect::<Vec<_>>();
-    for &(at, [start, end]) in &pieces {
-        if start <= covered_to[at] && covered_to[at] < end {
-            covered_to[at] = end;
-        }
-    }
-    let is_covered =
-        |side: usize| all.iter().all(|edge| edge.side != side || covered_to[edge.at] == ends(edge.line)[1]);
-    (!pieces.is_empty()).then(|| [0, 1].map(is_covered))
 }
 
 fn check_effort(parts: &[&Part]) -> Result<()> {

@@ -253,7 +253,7 @@ fn vector([x, y, _]: Position) -> Vector {
     [cos_y * cos_x, cos_y * sin_x, sin_y]
 }
 
-fn position([x, y, z]: Vector) -> Position {
+pub(crate) fn position([x, y, z]: Vector) -> Position {
     [y.atan2(x).to_degrees(), z.atan2(x.hypot(y)).to_degrees(), 0.0]
 }
 

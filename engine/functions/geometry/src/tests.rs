@@ -47,7 +47,11 @@ fn damaged_input_is_refused_or_gives_a_shape_that_every_function_takes() {
         let Ok(shape) = read else { continue };
         let stored = wkb::encode(&shape);
         assert_eq!(wkb::encode(&wkb::decode(&stored).unwrap()), stored);
-        drop((wkt::text(&shape, dice.below(30), true), geojson::text(&shape, 3, 1), order_key(&stored)));
+        drop((
+            wkt::text(&shape, dice.below(30), true),
+            geojson::text(&shape, 3, 1),
+            order_key(&stored, dice.one_in(2)),
+        ));
         drop((
             construct::centroid(&shape),
             construct::convex_hull(&shape),
@@ -110,6 +114,7 @@ fn a_crossing_of_three_edges_neither_makes_nor_loses_a_shared_piece() {
     for [a, b, expected] in [
         ["MULTILINESTRING((0 3,-3 -1,3 -3,0 3),(0 -2,3 2,-1 1,3 0))", "POLYGON((-3 -3,3 2,3 1,-3 -3))", "101FF0212"],
         [&format!("LINESTRING({start},{end})"), &format!("MULTILINESTRING(({end},{start}),({across}))"), "1FFF0F1F2"],
+        ["POLYGON((-2 -1,-2 0,3 0,3 -1,-2 -1))", "MULTILINESTRING((1 1,-1 -1),(-3 -3,3 3,0 0))", "1F2F01102"],
         ["LINESTRING(0 0,4 0)", "MULTILINESTRING((0 0,1 0),(4 0,2 0))", "101F0FFF2"],
     ] {
         assert_eq!(relate::matrix(&wkt::parse(a).unwrap(), &wkt::parse(b).unwrap()).unwrap(), expected, "{a}");

@@ -20,7 +20,8 @@ use tree::stack::with_large_stack;
 #[rustfmt::skip]
 const TOTAL: &[&str] = &[
     "as_of_match", "canonical_form", "column_type", "identity", "long_constant", "nested_constant", "in_set", "nearest_matches",
-    "enum_key", "interval_key", "jsonb_key", "trim_scale", "nested_key", "element_keys", "shape_key", "vector_key",
+    "enum_key", "interval_key", "jsonb_key", "trim_scale", "nested_key", "element_keys", "vector_key",
+    "geometry_key", "geography_key",
     crate::text::padding::WITHOUT_BLANKS,
     "coalesce", "nullif", "greatest", "least", "greatest_number", "least_number", "now", "isfinite",
     "cast_text", "lower", "upper", "btrim", "ltrim", "rtrim", "character_length", "starts_with",

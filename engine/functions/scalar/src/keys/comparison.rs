@@ -19,7 +19,8 @@ use types::range::RangeType;
 
 pub const NUMERIC_KEY: &str = "trim_scale";
 pub const CITEXT_KEY: &str = "lower";
-pub(crate) const SHAPE_KEY: &str = "shape_key";
+pub(crate) const GEOMETRY_KEY: &str = "geometry_key";
+pub(crate) const GEOGRAPHY_KEY: &str = "geography_key";
 pub(crate) const VECTOR_KEY: &str = "vector_key";
 const INTERVAL_KEY: &str = "interval_key";
 
@@ -41,7 +42,8 @@ impl Key {
             Interval => always(INTERVAL_KEY),
             Citext => always(CITEXT_KEY),
             Cube | Earth => always(types::pg_type::cube::CUBE_KEY),
-            Geometry(_) | Geography(_) => for_order(SHAPE_KEY),
+            Geometry(_) => for_order(GEOMETRY_KEY),
+            Geography(_) => for_order(GEOGRAPHY_KEY),
             Vector(_) => always(VECTOR_KEY),
             Jsonb => always("jsonb_key"),
             Bpchar(None) => always(WITHOUT_BLANKS),

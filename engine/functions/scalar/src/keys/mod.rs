@@ -7,16 +7,20 @@ pub mod comparison;
 mod enumeration;
 pub mod nested_keys;
 
-use crate::scalar::Function;
 use crate::scalar::output::Output;
+use crate::scalar::{Call, Function};
 use crate::types::{BYTEA, TEXT};
-use arrow::array::AsArray;
+use arrow::array::{ArrayRef, AsArray};
 use types::pg_type::cube::{CUBE_KEY, Cube};
 use types::pg_type::{tid, vector};
 
 pub(crate) fn functions() -> Vec<Function> {
-    let own = vec![canonical::function(), cube_key(), tid_key(), shape_key(), vector_key()];
-    [own, collated::functions(), enumeration::functions(), nested_keys::functions()].concat()
+    let own = vec![canonical::function(), cube_key(), tid_key(), vector_key()];
+    let shapes = vec![
+        Function::fixed(comparison::GEOMETRY_KEY, [BYTEA], BYTEA, |call| shape_keys(call, false)),
+        Function::fixed(comparison::GEOGRAPHY_KEY, [BYTEA], BYTEA, |call| shape_keys(call, true)),
+    ];
+    [own, shapes, collated::functions(), enumeration::functions(), nested_keys::functions()].concat()
 }
 
 fn cube_key() -> Function {
@@ -34,11 +38,10 @@ fn tid_key() -> Function {
     })
 }
 
-fn shape_key() -> Function {
-    Function::fixed(comparison::SHAPE_KEY, [BYTEA], BYTEA, |call| {
-        let shapes = call.array(0)?;
-        Output::of(call, shapes.as_binary::<i32>().iter().map(|shape| shape.map(geometry::order_key)))?.binaries()
-    })
+fn shape_keys(call: &Call, is_geography: bool) -> datafusion::common::Result<ArrayRef> {
+    let shapes = call.array(0)?;
+    let keys = shapes.as_binary::<i32>().iter().map(|shape| Some(geometry::order_key(shape?, is_geography)));
+    Output::of(call, keys)?.binaries()
 }
 
 fn vector_key() -> Function {
