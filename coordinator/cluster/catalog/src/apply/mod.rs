@@ -1,9 +1,10 @@
-//! `CatalogState::apply` routes each change to its subject: `databases`, `roles`, `nodes`, relations in `tables`, their `chunks`,
+//! `CatalogState::apply` routes each change to its subject: `databases`, `roles`, `nodes`, relations in `tables`, their `columns` and `chunks`,
 //! constraints and indexes in `constraints`, `jobs`, replicas in `placement`, and the console's `saved_queries`.
 //!
 //! Every branch checks first and changes last, so that a refused change leaves no trace.
 
 mod chunks;
+mod columns;
 mod constraints;
 mod databases;
 mod jobs;
