@@ -6,7 +6,7 @@ use crate::{
     Grantee, Grants, HeldRoles, Hints, Indexed, Job, JobRun, JobRuns, NodeDef, Publication, Restorable, Restorer, Role,
     SequenceDef, Servers, TypeDef, ViewDef, errors,
 };
-use definitions::{SharedMap, TableDef};
+use definitions::{ColumnDef, SharedMap, TableDef};
 use proto::{ClusterId, ColumnId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -132,6 +132,15 @@ impl<'a> Relation<'a> {
             Relation::Table(table) => table.id,
             Relation::View(view) => view.id,
             Relation::Sequence(sequence) => sequence.id,
+        }
+    }
+
+    /// `None` for a sequence, which has no row type.
+    pub fn columns(self) -> Option<&'a [ColumnDef]> {
+        match self {
+            Relation::Table(table) => Some(&table.columns[..]),
+            Relation::View(view) => Some(&view.columns[..]),
+            Relation::Sequence(_) => None,
         }
     }
 

@@ -2,10 +2,11 @@
 
 use crate::Context;
 use crate::caller::Name;
-use crate::errors::invalid_table;
+use crate::errors::{invalid_table, no_relation};
 use catalog::search_path::{find_type, in_schemas, path_for_type};
 use catalog::{CatalogState, DomainDef};
-use proto::Result;
+use definitions::ColumnDef;
+use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::ast::{QualifiedName, TypeName};
 use tree::DomainRef;
@@ -20,6 +21,9 @@ pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &TypeName
 
 /// As `column_type`, for a caller that sees to the constraints of a domain.
 pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Result<PgType> {
+    if ty.is_of_column {
+        return named_column(session, catalog, &ty.name).map(|column| column.ty.clone());
+    }
     match element_domain(session, catalog, ty) {
         Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions: ty.dimensions }.over(&domain.ty)),
         None => column_type(session, catalog, ty),
@@ -47,7 +51,22 @@ pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &Type
 
 /// The domain that the type is, or is an array of.
 pub fn declared_domain(session: &dyn Context, catalog: &CatalogState, ty: &TypeName) -> Option<DomainRef> {
+    if ty.is_of_column {
+        return named_column(session, catalog, &ty.name).ok()?.domain.get();
+    }
     Some(DomainRef { oid: element_domain(session, catalog, ty)?.oid, dimensions: ty.dimensions })
+}
+
+/// The column in `table.column%TYPE`.
+fn named_column<'a>(session: &dyn Context, catalog: &'a CatalogState, name: &QualifiedName) -> Result<&'a ColumnDef> {
+    let (table, column) = (QualifiedName(name.0[..name.0.len() - 1].to_vec()).schema_and_name(), name.last().folded());
+    let relation = session.find(catalog, &table).ok_or_else(|| no_relation(&table))?;
+    relation.columns().unwrap_or_default().iter().find(|own| own.name == column).ok_or_else(|| {
+        Error::new(
+            SqlState::UNDEFINED_COLUMN,
+            format!("column \"{column}\" of relation \"{}\" does not exist", table.1),
+        )
+    })
 }
 
 /// The name of a type that has neither modifiers nor brackets, and no schema but `pg_catalog`.

@@ -57,7 +57,8 @@ pub fn user_type_name(written: &TypeName) -> Option<&QualifiedName> {
             .is_some_and(|ty| ty.as_user_type().is_none() && !ty.yields_name() && ty.internal_name() == name)
     };
     let is_keyword = written.keyword().is_some_and(|word| TYPE_KEYWORDS.contains(&word));
-    (!is_keyword && !written.name.unqualified().is_some_and(is_listed)).then_some(&written.name)
+    (!is_keyword && !written.is_of_column && !written.name.unqualified().is_some_and(is_listed))
+        .then_some(&written.name)
 }
 
 /// The type that stands in for one of which only the catalogs have values. No table can have a column of it.

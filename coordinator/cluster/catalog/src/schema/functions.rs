@@ -2,7 +2,6 @@
 
 use super::dependents::Object;
 use crate::{CatalogState, FunctionDef, Relation, Tag, errors};
-use definitions::ColumnDef;
 use proto::{Result, SqlState};
 use std::sync::Arc;
 use tree::{Dependencies, replace_type};
@@ -10,15 +9,7 @@ use types::PgType;
 
 /// The fields of a row of a table or a view.
 pub fn row_fields(relation: Relation) -> Option<Vec<(String, PgType)>> {
-    Some(columns_of(relation)?.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
-}
-
-fn columns_of(relation: Relation<'_>) -> Option<&[ColumnDef]> {
-    match relation {
-        Relation::Table(table) => Some(&table.columns[..]),
-        Relation::View(view) => Some(&view.columns[..]),
-        Relation::Sequence(_) => None,
-    }
+    Some(relation.columns()?.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
 }
 
 impl CatalogState {
@@ -53,7 +44,7 @@ impl CatalogState {
         let with_domains = |id: proto::TableId| Some((id, self.any_type(id.0)?.ty.domains.clone()));
         current.row_domains = def.row_types().filter_map(with_domains).collect();
         let with_collations = |id: proto::TableId| {
-            let columns = columns_of(self.relation_by_id(id)?)?;
+            let columns = self.relation_by_id(id)?.columns()?;
             Some((id, columns.iter().map(|column| column.collation).collect::<Vec<_>>()))
         };
         current.row_collations = def.row_types().filter_map(with_collations).collect();

@@ -96,11 +96,13 @@ pub struct TypeName {
     pub interval_fields: Option<IntervalFields>,
     /// The number of `[]` after it.
     pub dimensions: usize,
+    /// In the signature of a routine, `table.column%TYPE` names a column instead.
+    pub is_of_column: bool,
 }
 
 impl TypeName {
     pub fn named(name: QualifiedName) -> TypeName {
-        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0 }
+        TypeName { name, modifiers: Vec::new(), interval_fields: None, dimensions: 0, is_of_column: false }
     }
 
     /// Its name, if that is one word without quotes. `char` and `"char"` are different types.

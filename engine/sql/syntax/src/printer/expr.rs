@@ -27,7 +27,8 @@ fn type_suffix(ty: &TypeName) -> impl Display {
         Lexer::new(digits).next().is_some_and(|token| token.kind == Kind::Number && token.text == digits)
     };
     let modifiers = ty.modifiers.iter().map(move |text| if is_number(text) { text.clone() } else { literal(text) });
-    format!("{}{}{}", clause(" ", fields), around("(", modifiers, ")"), "[]".repeat(ty.dimensions))
+    let of_column = if ty.is_of_column { "%TYPE" } else { "" };
+    format!("{of_column}{}{}{}", clause(" ", fields), around("(", modifiers, ")"), "[]".repeat(ty.dimensions))
 }
 
 display!(TypeName, |ty, f| write!(f, "{}{}", as_written(&ty.name), type_suffix(ty)));

@@ -2,7 +2,7 @@
 
 use crate::ast::{
     ArgClass, CreateFunctionStmt, CreateTrigStmt, DdlStmt, FuncReturn, FunctionOption, FunctionParameter, Ident,
-    Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition,
+    Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition, TypeName,
 };
 use crate::parser::Parser;
 use crate::parser::statement::{content_location, redundant_option, set_once};
@@ -90,15 +90,25 @@ impl Parser<'_> {
     /// The name is optional, and the mode may stand before or after it.
     pub(super) fn routine_parameter(&mut self) -> Result<FunctionParameter> {
         let (mode, start) = (self.parameter_mode(), self.next);
-        let (name, mode, type_name) = match self.type_name() {
+        let (name, mode, type_name) = match self.signature_type() {
             Ok(type_name) if self.sees_any(&[",", ")", "=", "DEFAULT", "ORDER"]) => (None, mode, type_name),
             _ => {
                 self.next = start;
-                (Some(self.ident()?), mode.or_else(|| self.parameter_mode()), self.type_name()?)
+                (Some(self.ident()?), mode.or_else(|| self.parameter_mode()), self.signature_type()?)
             }
         };
         let default = self.eat_any(&["DEFAULT", "="]).then(|| self.expr()).transpose()?;
         Ok(FunctionParameter { name, mode: mode.unwrap_or(ArgClass::In), type_name, default })
+    }
+
+    fn signature_type(&mut self) -> Result<TypeName> {
+        self.type_name().map(|name| self.maybe_of_column(name))
+    }
+
+    /// Reads `%TYPE` if that follows a qualified name.
+    fn maybe_of_column(&mut self, read: TypeName) -> TypeName {
+        let is_name = read.name.0.len() > 1 && read.dimensions == 0 && read.modifiers.is_empty();
+        TypeName { is_of_column: is_name && self.eat("% TYPE"), ..read }
     }
 
     fn parameter_mode(&mut self) -> Option<ArgClass> {
@@ -108,15 +118,15 @@ impl Parser<'_> {
     fn returns(&mut self) -> Result<Option<FuncReturn>> {
         Ok(Some(match () {
             () if self.sees("RETURNS NULL") || !self.eat("RETURNS") => return Ok(None),
-            () if self.eat("SETOF") => FuncReturn::SetOf(self.type_name()?),
+            () if self.eat("SETOF") => FuncReturn::SetOf(self.signature_type()?),
             () if self.eat("TABLE") => FuncReturn::Table(self.enclosed(|parser| {
                 let column = parser.column_def()?;
                 if !column.constraints.is_empty() {
                     parser.ignored("a constraint in RETURNS TABLE");
                 }
-                Ok((column.name, column.type_name))
+                Ok((column.name, parser.maybe_of_column(column.type_name)))
             })?),
-            () => FuncReturn::Value(self.type_name()?),
+            () => FuncReturn::Value(self.signature_type()?),
         }))
     }
 
