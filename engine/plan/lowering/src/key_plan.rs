@@ -115,7 +115,11 @@ fn key_texts(ty: &PgType, values: &ArrayRef) -> Result<ArrayRef> {
         let mut text = Vec::new();
         Formatter::UTC.format(&values, row, &shown_as, &mut text)?;
         let text = String::from_utf8_lossy(&text);
-        Ok(if has_scales { without_scales(&text) } else { text.into_owned() })
+        Ok(match ty {
+            PgType::Vector(_) => text.replace("-0,", "0,").replace("-0]", "0]"),
+            _ if has_scales => without_scales(&text),
+            _ => text.into_owned(),
+        })
     };
     let texts = (0..values.len()).map(|row| values.is_valid(row).then(|| text(row)).transpose());
     Ok(Arc::new(texts.collect::<Result<StringArray>>()?))

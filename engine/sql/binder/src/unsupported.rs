@@ -2,6 +2,7 @@
 //! What our subsets of PostGIS and pgvector leave out gives `0A000`.
 
 use proto::{Error, SqlState};
+use types::PgType;
 
 /// Each hint, with the names of the types and functions that it is for.
 const HINTS: &[(&str, &str)] = &[
@@ -46,6 +47,8 @@ const LEFT_OUT: &[(&str, &str)] = &[
 
 const IN_CLIENT: &str = "Seriatim has a subset of PostGIS. Fetch the shapes with ST_AsBinary or ST_AsGeoJSON, and compute this in the client.";
 
+const BY_ELEMENTS: &str = "Cast the vectors to real[], and compute with their elements.";
+
 fn way_round(name: &str) -> Option<&'static str> {
     LEFT_OUT.iter().find(|(_, names)| names.split(' ').any(|own| own == name)).map(|(hint, _)| *hint)
 }
@@ -59,6 +62,13 @@ pub(crate) fn left_out(function: &str, has_postgis: impl FnOnce() -> bool) -> Op
     Some(Error::unsupported(format!("function {function}")).hint(hint))
 }
 
+/// The error for an operator or a function with which pgvector computes a vector.
+pub(crate) fn vector_arithmetic<'a>(name: &str, mut types: impl Iterator<Item = &'a PgType>) -> Option<Error> {
+    let is_meant = ["+", "-", "*", "||", "avg", "sum", "subvector"].contains(&name)
+        && types.any(|ty| matches!(ty, PgType::Vector(_)));
+    is_meant.then(|| Error::unsupported(format!("\"{name}\" for vectors")).hint(BY_ELEMENTS))
+}
+
 /// The error for the name of a type that does not exist.
 pub fn no_type(name: &str) -> Error {
     let word = name.trim_start_matches("pg_catalog.").split('(').next().unwrap_or(name);
@@ -66,7 +76,7 @@ pub fn no_type(name: &str) -> Error {
         return Error::unsupported(format!("type {word}")).hint(hint);
     }
     let error = Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"));
-    match types::PgType::named(word).and_then(|ty| ty.extension()) {
+    match PgType::named(word).and_then(|ty| ty.extension()) {
         Some(own) => error.hint(format!("Create the extension {} in a schema of the search path.", own.name())),
         None => with_hint(error, word),
     }
@@ -85,7 +95,8 @@ pub(crate) fn with_hint(error: Error, name: &str) -> Error {
 
 /// Whether the error is about a function, an operator or a type that does not exist here.
 pub fn is_missing(error: &Error) -> bool {
-    let is_left_out = |hint: &str| hint == IN_CLIENT || LEFT_OUT.iter().any(|(own, _)| *own == hint);
+    let is_left_out =
+        |hint: &str| [IN_CLIENT, BY_ELEMENTS].contains(&hint) || LEFT_OUT.iter().any(|(own, _)| *own == hint);
     [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code)
         || error.hint.as_deref().is_some_and(is_left_out)
 }

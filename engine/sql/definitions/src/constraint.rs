@@ -146,6 +146,9 @@ pub struct IndexDef {
     /// The positions of the items that have an operator class of `pg_trgm`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trigram_items: Vec<usize>,
+    /// The operator class of an index over a `vector`. Only dumps need it, because pgvector's `hnsw` has no default.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    pub vector_class: Option<String>,
     /// Of an exclusion constraint that is `DEFERRABLE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deferral: Option<Deferral>,
@@ -183,6 +186,7 @@ impl IndexDef {
             condition: None,
             exclusion: Vec::new(),
             trigram_items: Vec::new(),
+            vector_class: None,
             deferral: None,
             has_equal_nulls: false,
         }
@@ -199,6 +203,7 @@ impl IndexDef {
             sorting: _,
             condition: _,
             trigram_items: _,
+            vector_class: _,
             deferral: _,
             has_equal_nulls: _,
         } = self;

@@ -37,7 +37,8 @@ impl Table {
     /// The names and types of its columns. There are none if it does not exist, or the role has no privilege on it.
     pub async fn columns(&self, connection: &mut dyn Connection) -> anyhow::Result<Vec<(String, String)>> {
         let query = format!(
-            "SELECT column_name::text, data_type::text FROM information_schema.columns \
+            "SELECT column_name::text, coalesce(nullif(data_type::text, 'USER-DEFINED'), udt_name::text) \
+             FROM information_schema.columns \
              WHERE table_schema = {} AND table_name = {} AND is_generated = 'NEVER' ORDER BY ordinal_position",
             literal(&self.schema),
             literal(&self.name)

@@ -60,6 +60,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         sorting,
         condition,
         trigram_items,
+        vector_class: vector_class(create, &table, &items)?,
         has_equal_nulls: create.unique && !create.nulls_distinct,
         ..IndexDef::new(session.new_oid(), checked_name(name)?, items)
     };
@@ -94,7 +95,7 @@ fn order_of(item: &IndexItem) -> Option<(bool, bool)> {
     if let IndexItem::Column { descending, nulls_first, .. } = item { Some((*descending, *nulls_first)) } else { None }
 }
 
-/// The positions of the items with an operator class of `pg_trgm`. Other classes change nothing.
+/// The positions of the items with an operator class of `pg_trgm`.
 fn trigram_items(create: &IndexStmt, method: &str, table: &TableDef, items: &[IndexItem]) -> Result<Vec<usize>> {
     let mut found = Vec::new();
     for (at, class) in create.classes.iter().enumerate() {
@@ -106,17 +107,32 @@ fn trigram_items(create: &IndexStmt, method: &str, table: &TableDef, items: &[In
                 "operator class \"{class}\" does not exist for access method \"{method}\""
             )));
         }
-        let ty = match &items[at] {
-            IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| &column.ty),
-            IndexItem::Expression(stored) => stored.expr().ok().map(|expr| &expr.ty),
-        };
-        if let Some(ty) = ty.filter(|ty| !matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Citext)) {
+        if let Some(ty) =
+            item_type(table, &items[at]).filter(|ty| !matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Citext))
+        {
             let message = format!("operator class \"{class}\" does not accept data type {}", ty.without_modifiers());
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
         }
         found.push(at);
     }
     Ok(found)
+}
+
+fn vector_class(create: &IndexStmt, table: &TableDef, items: &[IndexItem]) -> Result<Option<String>> {
+    const CLASSES: [&str; 5] = ["vector_ops", "vector_l1_ops", "vector_l2_ops", "vector_ip_ops", "vector_cosine_ops"];
+    let ([item], [Some(class)]) = (items, &create.classes[..]) else { return Ok(None) };
+    match class.last().folded() {
+        _ if !matches!(item_type(table, item), Some(PgType::Vector(_))) => Ok(None),
+        class if CLASSES.contains(&class.as_str()) => Ok(Some(class)),
+        class => Err(undefined_object(format!("operator class \"{class}\" does not exist for type vector"))),
+    }
+}
+
+fn item_type<'a>(table: &'a TableDef, item: &'a IndexItem) -> Option<&'a PgType> {
+    match item {
+        IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| &column.ty),
+        IndexItem::Expression(stored) => stored.expr().ok().map(|expr| &expr.ty),
+    }
 }
 
 fn check_unique(session: &mut dyn Context, table: &TableDef, create: &IndexStmt) -> Result<()> {

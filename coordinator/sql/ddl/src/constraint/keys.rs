@@ -344,7 +344,7 @@ pub fn check_type(ty: &PgType) -> Result<()> {
         .hint(
             "You must specify an operator class for the index or define a default operator class for the data type.",
         )),
-        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_))
+        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_) | PgType::Vector(_))
             || ty.ranges() == Some(RangeType::Numeric) =>
         {
             Err(Error::unsupported(format!("a key over type {ty}"))

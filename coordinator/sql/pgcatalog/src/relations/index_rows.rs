@@ -79,7 +79,7 @@ pub(super) fn method_oid(name: &str) -> u32 {
     METHODS.get(name).copied().unwrap_or(oids::BTREE)
 }
 
-/// Only the classes of `pg_trgm` are stored. Any other item is shown with its type's default.
+/// Only the classes of `pg_trgm` are listed. Any other item is shown with its type's default.
 fn item_class(table: &TableDef, index: &Index, at: usize) -> u32 {
     let (named, method) = (index.named.as_ref(), index.method());
     if named.is_some_and(|named| named.trigram_items.contains(&at)) {

@@ -104,9 +104,15 @@ impl Index {
         {
             return Some(" inet_ops".to_owned());
         }
-        let name =
-            format!("{}_trgm_ops", self.named.as_ref().filter(|index| index.trigram_items.contains(&at))?.method);
-        Some(format!(" {}", crate::extensions::qualified(Some(types::Extension::Trigrams), name, catalog)))
+        let index = self.named.as_ref()?;
+        let (extension, name) = match &index.vector_class {
+            Some(class) => (types::Extension::Vector, class.clone()),
+            None if index.trigram_items.contains(&at) => {
+                (types::Extension::Trigrams, format!("{}_trgm_ops", index.method))
+            }
+            None => return None,
+        };
+        Some(format!(" {}", crate::extensions::qualified(Some(extension), name, catalog)))
     }
 
     pub fn method(&self) -> &str {

@@ -3,7 +3,7 @@
 use crate::Binder;
 use crate::errors::{self, no_function, type_name};
 use crate::scope::{Clause, Role};
-use crate::unsupported::{left_out, with_hint};
+use crate::unsupported::{left_out, vector_arithmetic, with_hint};
 use proto::{Error, Result};
 use syntax::ast::{self, Const, Expr as Written, ExprKind as Form, FuncArg};
 use tree::signatures::{Argument, CallForm, Formula, Kind, Passed, Resolved, Unresolved, resolve_function};
@@ -222,7 +222,8 @@ impl Binder<'_> {
             return Err(error);
         }
         let resolved = resolved.map_err(|why| {
-            let refusal = left_out(name, || self.environment.catalog.has_extension(None, Extension::PostGis));
+            let refusal = left_out(name, || self.environment.catalog.has_extension(None, Extension::PostGis))
+                .or_else(|| vector_arithmetic(name, given.iter().map(|given| &given.value.ty)));
             refusal.unwrap_or_else(|| with_hint(no_function(&described(name, &given), why), name))
         })?;
         self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)

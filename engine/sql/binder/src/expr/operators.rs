@@ -4,6 +4,7 @@ use super::calls::Given;
 use super::comparisons::comparison_of;
 use super::literals::signed_number;
 use crate::errors::no_operator;
+use crate::unsupported::vector_arithmetic;
 use crate::{Binder, errors};
 use proto::Result;
 use syntax::ast::{self, Expr as Written, ExprKind as Form, LikeKind};
@@ -105,7 +106,9 @@ impl Binder<'_> {
             return self.builtin_compare(operands.remove(0), op, operands.remove(0));
         }
         let types = operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>();
-        let resolved = resolve_operator(symbol, &types).map_err(|why| no_operator(symbol, &types, why))?;
+        let resolved = resolve_operator(symbol, &types).map_err(|why| {
+            vector_arithmetic(symbol, types.iter().copied()).unwrap_or_else(|| no_operator(symbol, &types, why))
+        })?;
         let bound = self.apply(resolved, operands, false)?;
         Ok(Expr::new(bound.ty, ExprKind::Call(bound.call)))
     }

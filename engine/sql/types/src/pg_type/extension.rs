@@ -132,8 +132,10 @@ impl PgType {
 
     /// Whether nodes cannot compare its values at all, so that a unique key stores a text for each (`lowering::KeyPlan`).
     pub fn has_key_text(&self) -> bool {
-        matches!(self.unlimited(), PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_))
-            || self.ranges() == Some(super::RangeType::Numeric)
+        matches!(
+            self.unlimited(),
+            PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Row(_) | PgType::Vector(_)
+        ) || self.ranges() == Some(super::RangeType::Numeric)
     }
 
     /// The type of the column that a unique key stores beside one of this type, if it needs one.

@@ -92,7 +92,7 @@ pub(crate) fn names(value: Value, ty: &PgType, named: &PgType, context: &Context
         return rows::cast(value, ty, named, Coercion::Explicit, context);
     }
     if let (PgType::Regtype, Some(ScalarValue::UInt32(Some(oid)))) = (ty, value.as_literal())
-        && let Some(built_in) = PgType::from_oid(*oid)
+        && let Some(built_in) = built_in_type(*oid)
     {
         return Ok(Value::literal(built_in.to_string()));
     }
@@ -113,12 +113,17 @@ fn looked_up(function: &str, value: Value, ty: &PgType, object: &PgType, result:
     Ok(host::call(resolved.function, vec![value, Value::literal(object.oid())], result)?.typed(result))
 }
 
+/// The name of an extension's type depends on the search path.
+fn built_in_type(oid: u32) -> Option<PgType> {
+    PgType::from_oid(oid).filter(|ty| ty.extension().is_none())
+}
+
 /// Whether a result column is always the same built-in type, as that of `pg_typeof` mostly is. Its name needs no lookup.
 pub(crate) fn is_built_in_type(query: &tree::Query, position: usize) -> bool {
     let tree::Body::Select(select) = &query.body else { return false };
     match &select.outputs[position].value {
         tree::Expr { ty: PgType::Regtype, kind: ExprKind::Constant(tree::Constant::Text(oid)), .. } => {
-            oid.parse().ok().and_then(PgType::from_oid).is_some()
+            oid.parse().ok().and_then(built_in_type).is_some()
         }
         _ => false,
     }
