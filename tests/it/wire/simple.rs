@@ -105,6 +105,8 @@ async fn notices_come_before_the_result() {
     assert_eq!(notices.len(), 1);
     assert_eq!(notices[0].message(), "table \"nowhere\" does not exist, skipping");
     assert_eq!((notices[0].severity(), notices[0].code().code()), ("NOTICE", "00000"));
+    session.run("SET LOCAL work_mem = '8MB'; SET TRANSACTION READ ONLY").await;
+    assert!(session.take_notices().is_empty());
     session.run("COMMIT").await;
     let notices = session.take_notices();
     assert_eq!(notices[0].message(), "there is no transaction in progress");

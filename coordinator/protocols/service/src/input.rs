@@ -234,6 +234,10 @@ impl SqlSession for Checked {
         self.0.announce_pipelined();
     }
 
+    fn announce_script(&mut self) {
+        self.0.announce_script();
+    }
+
     fn announce_sync(&mut self) {
         self.0.announce_sync();
     }

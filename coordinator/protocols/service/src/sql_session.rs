@@ -155,6 +155,9 @@ pub trait SqlSession: Send {
     /// session need not ask the leader for news again.
     fn announce_pipelined(&mut self) {}
 
+    /// The statements up to the next `sync` or error are several of one query string.
+    fn announce_script(&mut self) {}
+
     /// The client had asked for the next statement before [`Connector::refresh`](crate::Connector::refresh) was called for its login.
     /// So the session need not ask the leader for news again.
     fn announce_refreshed(&mut self) {}

@@ -235,6 +235,9 @@ impl Connection {
             self.outlet.feed(&EmptyQueryResponse::new())?;
             return Ok(());
         };
+        if last > 0 {
+            self.sql_session.announce_script();
+        }
         for (place, statement) in statements.iter().enumerate() {
             let tag = self.simple_statement(statement, last == 0).await?;
             if place == last {

@@ -15,7 +15,7 @@ use syntax::ast::{LockMode, LockStmt};
 /// `25P01` outside of a block or routine, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
 pub async fn run(txn: &mut TransactionState, nesting: &Nesting, lock: &LockStmt) -> Result<Outcome> {
     if nesting.procedures_depth == 0 {
-        txn.block.check_open("LOCK TABLE")?;
+        txn.check_outlasts("LOCK TABLE")?;
     }
     let mode = match lock.mode {
         LockMode::AccessShare => Mode::AccessShare,

@@ -1,7 +1,7 @@
 //! BEGIN, and what a transaction is like: its isolation level, and whether it may write.
 
 use crate::outcomes::done;
-use crate::state::{Block, BlockState, Client, Isolation, ServerState, TransactionState};
+use crate::state::{Block, Client, Isolation, ServerState, TransactionState};
 use proto::{Result, SqlState};
 use service::{Notice, Outcome};
 use settings::Variables;
@@ -24,9 +24,8 @@ pub fn begin(
 
 /// SET TRANSACTION.
 pub fn set_transaction(txn: &mut TransactionState, client: &mut Client, modes: &[TransactionMode]) -> Result<()> {
-    if matches!(txn.block.state, BlockState::Idle | BlockState::Implicit) {
-        let message = "SET TRANSACTION can only be used in transaction blocks";
-        client.notice(txn, Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
+    if let Err(error) = txn.check_outlasts("SET TRANSACTION") {
+        client.notice(txn, Notice::warning(error.code, error.message.clone()));
     }
     set_modes(&mut txn.block, modes)
 }

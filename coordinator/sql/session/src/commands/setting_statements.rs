@@ -1,10 +1,8 @@
 //! SET, SHOW, RESET, DISCARD. What values a setting takes, `settings` knows; here are the checks that need the session.
 
 use crate::outcomes::{done, text_rows};
-use crate::state::{
-    BlockState, Client, Cursors, Isolation, Nesting, TransactionState, check_role, check_user, temporary,
-};
-use proto::{Result, SqlState};
+use crate::state::{Client, Cursors, Isolation, Nesting, TransactionState, check_role, check_user, temporary};
+use proto::Result;
 use service::{Notice, Outcome, OutputColumn};
 use settings::{Variables, all_definitions, check_settable, is_on, needs_superuser};
 use syntax::ast::{DiscardMode, VariableSetStmt};
@@ -18,9 +16,11 @@ pub async fn set(
     is_local: bool,
 ) -> Result<()> {
     // In a function, and through `set_config`, it has the rest of the statement to act on.
-    if is_local && nesting.procedures_depth == 0 && matches!(txn.block.state, BlockState::Idle | BlockState::Implicit) {
-        let message = "SET LOCAL can only be used in transaction blocks";
-        client.notice(txn, Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
+    if is_local
+        && nesting.procedures_depth == 0
+        && let Err(error) = txn.check_outlasts("SET LOCAL")
+    {
+        client.notice(txn, Notice::warning(error.code, error.message.clone()));
     }
     if let VariableSetStmt::Set { name, .. } = change
         && let Some(warning) = settings::misspelled(&name.value)

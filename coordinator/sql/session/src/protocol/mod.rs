@@ -88,6 +88,10 @@ impl SqlSession for Session {
         self.protocol.texts = TextForm::Any;
     }
 
+    fn announce_script(&mut self) {
+        self.txn.is_in_script = true;
+    }
+
     fn announce_pipelined(&mut self) {
         if self.txn.failover.freshness == Freshness::Prepared {
             self.txn.failover.freshness = Freshness::Fresh;

@@ -121,6 +121,7 @@ impl Session {
     pub async fn end_statements(&mut self) -> Result<()> {
         self.autocommit.forget();
         self.protocol.direct_rows = None;
+        self.txn.is_in_script = false;
         let ended = self.commit_implicit().await;
         self.txn.rest();
         ended
@@ -131,6 +132,7 @@ impl Session {
         self.autocommit.forget();
         self.protocol.direct_rows = None;
         self.protocol.batch = Default::default();
+        self.txn.is_in_script = false;
         self.writes.computed = None;
         self.txn.failover.freshness = Freshness::Stale;
         match self.txn.block.state {

@@ -3,9 +3,9 @@
 use crate::outcomes::done;
 use crate::query::{self, cursor_locks};
 use crate::session::Session;
-use crate::state::{BlockState, Cursors, Declared, Opened, Opener, Sources};
+use crate::state::{Cursors, Declared, Opened, Opener, Sources};
 use datafusion::scalar::ScalarValue;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
 use service::Outcome;
 use std::sync::Arc;
 use syntax::ast::{DeclareCursorStmt, FetchDirection, Ident, Statement};
@@ -37,9 +37,8 @@ pub async fn declare(
     text: &Arc<str>,
 ) -> Result<Outcome> {
     let (name, holdable) = (&declare.name, declare.hold);
-    if session.txn.block.state != BlockState::Open && !holdable {
-        let message = "DECLARE CURSOR can only be used in transaction blocks";
-        return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
+    if !holdable {
+        session.txn.check_outlasts("DECLARE CURSOR")?;
     }
     session.nesting.begin_opening();
     let opened = start(session, declare, plan, params).await;

@@ -48,6 +48,8 @@ pub struct TransactionState {
     pub database: String,
     pub variables: Variables,
     pub block: Block,
+    /// The current query string has several statements.
+    pub is_in_script: bool,
     /// `None` until a statement needs it.
     pub open: Option<SharedTransaction>,
     /// Whether a statement that may change something ran in the open transaction.
@@ -99,6 +101,7 @@ impl TransactionState {
             database: startup.database,
             variables,
             block: Block::default(),
+            is_in_script: false,
             open: None,
             wrote: AtomicBool::new(false),
             forbids_effects: false,
@@ -181,6 +184,12 @@ impl TransactionState {
     /// Who logged in, unless a superuser has said SET SESSION AUTHORIZATION.
     pub fn session_user(&self) -> &str {
         self.variables.raw("session_authorization")
+    }
+
+    /// As `Block::check_open`, for a statement whose effect ends with the transaction. As in PostgreSQL, the statements of one
+    /// query string count as a block for it.
+    pub fn check_outlasts(&self, statement: &str) -> Result<()> {
+        if self.is_in_script { Ok(()) } else { self.block.check_open(statement) }
     }
 
     pub fn caller(&self) -> Caller<'_> {
