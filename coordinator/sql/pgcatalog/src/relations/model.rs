@@ -27,7 +27,7 @@ pub(super) enum What {
     /// Or a composite type.
     View(Vec<ColumnDef>),
     Chunk(Arc<TableDef>, Arc<ChunkDef>),
-    Index(Arc<TableDef>, Index),
+    Index(Arc<TableDef>, Box<Index>),
     Sequence,
 }
 
@@ -224,7 +224,7 @@ pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
                 &table.schema,
                 index.name.clone(),
                 index_kind,
-                What::Index(table.clone(), index),
+                What::Index(table.clone(), Box::new(index)),
             ));
         }
         if let Some(hypertable) = &table.hypertable {
