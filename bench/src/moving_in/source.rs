@@ -26,6 +26,7 @@ const HOSTS: u64 = 1000;
 const FIELDS: u64 = 10;
 /// When a source only sends, one request asks for so much time.
 const READ_S: u64 = 4 * 3600;
+const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
 const EXPORT: &str = "export.lp";
 
 #[derive(Debug, Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -52,16 +53,18 @@ impl Kind {
         }
     }
 
-    /// Writes the history as agents do.
+    /// Writes the history as agents do, which repeat a request that a busy server has refused.
     pub async fn write(self, addr: SocketAddr, steps: u64) -> Result<()> {
-        let mut connection = Connection::open(addr).await?;
         if self == Kind::Prometheus {
             for body in requests(STEP_VALUES as usize / HOST_SERIES, times_s(steps), INTERVAL_S, HOST_SERIES / 2) {
-                connection.remote_write(body).await?;
+                let send = async || Connection::open(addr).await?.remote_write(body.clone()).await;
+                retry(WRITE_TIMEOUT, 500, send).await?;
             }
         } else {
             for step in 0..steps {
-                connection.write_lines((0..HOSTS).map(|host| line(host, step, 0..FIELDS) + "\n").collect()).await?;
+                let lines: String = (0..HOSTS).map(|host| line(host, step, 0..FIELDS) + "\n").collect();
+                let send = async || Connection::open(addr).await?.write_lines(lines.clone()).await;
+                retry(WRITE_TIMEOUT, 500, send).await?;
             }
         }
         Ok(())
