@@ -145,6 +145,10 @@ fn run(args: Args) -> anyhow::Result<()> {
         budget.apply(args.config.as_deref(), queries, writes);
         tracing::info!("starting seriatim {}", proto::version::build());
     }
+    if matches!(&args.command, Command::Import(import) if import.copies_points()) {
+        // Otherwise the allocator keeps more than the import uses, and the more the longer it runs.
+        allocator::fit_to(0, args.config.as_deref());
+    }
     if !matches!(
         args.command,
         Command::Sql(_)

@@ -102,6 +102,13 @@ pub struct Import {
     login: Login,
 }
 
+impl Import {
+    /// Whether it copies the history of InfluxDB or Prometheus, which takes little memory for a long time.
+    pub fn copies_points(&self) -> bool {
+        points::is_meant(self).unwrap_or(false)
+    }
+}
+
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
 pub async fn run(mut args: Import) -> anyhow::Result<()> {
