@@ -150,5 +150,9 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
     // The commit compares the keys, and `fits` refuses a new generated column.
     let counts =
         |demand: &Demand<'_>| !matches!(demand, Demand::Constraint(Constraint::Key(_)) | Demand::GeneratedColumn(_));
-    newest.columns.iter().all(fits) && newest.demands().filter(counts).eq(known.demands().filter(counts))
+    // Without the space column, rows would go to chunks in which no query looks for them.
+    let space = |table: &TableDef| Some(table.hypertable.as_ref()?.space.as_ref()?.column);
+    space(newest) == space(known)
+        && newest.columns.iter().all(fits)
+        && newest.demands().filter(counts).eq(known.demands().filter(counts))
 }
