@@ -124,11 +124,16 @@ impl Life {
              CREATE TABLE twin (LIKE raw INCLUDING ALL);
              CREATE TABLE imports (name text, low timestamptz, high timestamptz);
              CREATE TABLE rooms AS SELECT n % 3 AS device, 'r' || n % 2 AS room FROM generate_series(1, 4) n;
-             SELECT create_distributed_hypertable('raw', 'time', 'device', chunk_time_interval => interval '3 days', replication_factor => {});
+             SELECT create_distributed_hypertable('raw', 'time', chunk_time_interval => interval '3 days', replication_factor => {});
              ALTER TABLE raw SET (timescaledb.compress)",
             1 + seed % 2
         ))
         .await;
+        // With an odd seed, the chunks of the first days are older than the space column.
+        if seed % 2 == 1 {
+            life.insert(500, 0, MINUTES / 2).await;
+        }
+        life.run("SELECT add_dimension('raw', by_hash('device', 2))").await;
         life.insert(3000, 0, MINUTES).await;
         for number in 0..3 {
             let mut calls = CALLS.to_vec();

@@ -1,7 +1,8 @@
 //! What an operator sees: `seriatim status` and the metrics while servers fail. `sessions` has the views of statements and
-//! waits.
+//! waits, and `spreading` the advice to add a space column.
 
 mod sessions;
+mod spreading;
 
 use crate::cluster::{Machines, binary};
 use serde_json::Value;

@@ -135,14 +135,16 @@ impl CatalogState {
             let (placement, chunks) = (backup.placement(&backup.tables[&id]), backup.chunks(id));
             // As new chunks are placed: by their hash slice, else round the nodes.
             let groups = chunks.iter().map(|chunk| chunk.slots.iter().next()).collect::<BTreeSet<_>>();
-            let placed =
-                chunks.iter().map(|chunk| {
-                    let group = groups.range(..chunk.slots.iter().next()).count();
-                    let nodes = placement.from(if groups.len() > 1 { group as i64 } else { chunk.id.0.into() });
-                    Arc::new(chunk.with(
+            let placed = chunks.iter().map(|chunk| {
+                let group = groups.range(..chunk.slots.iter().next()).count();
+                let nodes =
+                    placement.from(if chunk.slots == proto::SlotSet::ALL { chunk.id.0.into() } else { group as i64 });
+                Arc::new(
+                    chunk.with(
                         nodes.take(placement.factor).map(|node| Replica::new(node.clone(), replica_id())).collect(),
-                    ))
-                });
+                    ),
+                )
+            });
             all_placed.extend(placed);
         }
         (backup.chunks, backup.bucket) = Default::default();

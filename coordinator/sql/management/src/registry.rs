@@ -61,6 +61,7 @@ pub fn function_of(args: &Arguments) -> Function {
         "create_distributed_hypertable" => runs(hypertable::create).with_lock(Lock::OfPlainTable),
         "create_hypertable" => runs(hypertable::create).with_lock(Lock::OfPlainTable),
         "add_dimension" => runs(dimensions::add_dimension).locking(AccessExclusive),
+        "seriatim.suggest_dimension" => runs(dimensions::suggest_dimension),
         "by_range" => runs(|_, args| dimensions::by_range(args)),
         "by_hash" => runs(|_, args| dimensions::by_hash(args)),
         "set_chunk_time_interval" => runs(dimensions::set_chunk_time_interval).locking(ShareUpdateExclusive),

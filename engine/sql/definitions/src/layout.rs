@@ -1,6 +1,6 @@
 //! The order in which nodes keep a table's rows. It brings each series together, as far as the definition shows what a series is.
 
-use crate::{ColumnSource, Hypertable, IndexItem, KeyDef, KeyKind, TableDef};
+use crate::{ColumnDef, ColumnSource, Hypertable, IndexItem, KeyDef, KeyKind, TableDef};
 use arrow::datatypes::DataType;
 use proto::data_node::UniqueKey;
 use proto::{ChunkLayout, ColumnId};
@@ -37,6 +37,20 @@ impl TableDef {
             sort.extend(self.imported_keys().filter(|id| self.is_found_by_order(*id)).chain(bucket));
         }
         ChunkLayout { table: self.id, sort, time: self.stored_time(), keys }
+    }
+
+    /// The first column that names a series, in `segmentby`, a key or an index, and that can become the space column.
+    pub fn likely_space_column(&self) -> Option<&ColumnDef> {
+        let hypertable = self.hypertable.as_ref()?;
+        let segments = hypertable.compression.iter().flat_map(|own| own.segment_by.iter().copied());
+        let is_possible = |id: &ColumnId| {
+            hypertable.dimension_kind_of(*id).is_none()
+                && self.is_found_by_order(*id)
+                && self.keys.iter().all(|key| key.columns.contains(id) && !key.has_text_of(self, *id))
+        };
+        let mut columns =
+            segments.chain(self.series(hypertable)).filter(is_possible).filter_map(|id| self.column_by_id(id));
+        columns.find(|column| crate::placement::slots_of(&arrow::array::new_empty_array(&column.ty.arrow())).is_ok())
     }
 
     /// Whether scans can bisect the column, so that sorting by it pays.

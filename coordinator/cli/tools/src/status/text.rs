@@ -1,7 +1,7 @@
 //! A status as people read it: the verdict, the problems, and then the figures.
 
 use chrono::{DateTime, SecondsFormat};
-use cluster::status::{ClusterStatus, Health, NodeReport, PolicyReport, Report, age, bytes};
+use cluster::status::{BusyChunk, ClusterStatus, Health, NodeReport, PolicyReport, Report, age, bytes};
 
 pub(super) fn of(report: &Report) -> String {
     let mut lines = vec![format!("Status: {}", word(report.health))];
@@ -9,16 +9,25 @@ pub(super) fn of(report: &Report) -> String {
         lines.push(format!("  {}: {}", word(problem.severity), problem.message));
         lines.extend((!problem.remedy.is_empty()).then(|| format!("    {}", problem.remedy)));
     }
-    let parts = report
-        .status
-        .iter()
-        .flat_map(|status| [members(status), nodes(status), slots(status), tier(status), summary(status)]);
+    let parts = report.status.iter().flat_map(|status| {
+        [advice(status), members(status), nodes(status), slots(status), tier(status), summary(status)]
+    });
     for part in parts.filter(|part| !part.is_empty()) {
         lines.push(String::new());
         lines.extend(part);
     }
     // Users choose some of these names, and a terminal must not take one for a command.
     lines.iter().map(|line| line.replace(char::is_control, " ")).collect::<Vec<_>>().join("\n")
+}
+
+/// A small workload needs no more than one node, so this does not count against the cluster's health.
+fn advice(status: &ClusterStatus) -> Vec<String> {
+    let Some(BusyChunk { database, table, percent, statement }) = &status.busy_chunk else { return Vec::new() };
+    let remedy = statement.as_deref().unwrap_or("Call add_dimension with the column that identifies a series.");
+    vec![
+        format!("One chunk of {table} takes {percent} % of the writes. To use all data nodes, in database {database}:"),
+        format!("  {remedy}"),
+    ]
 }
 
 fn word(health: Health) -> &'static str {

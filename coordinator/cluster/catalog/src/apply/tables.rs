@@ -264,7 +264,8 @@ impl CatalogState {
         if !table.referenced_by.is_empty() {
             self.check_keys_to_hypertables()?;
         }
-        if !self.chunks(id).is_empty() {
+        let keeps_chunks = table.hypertable.is_some() && self.chunks_fit_any_space(id);
+        if !keeps_chunks && !self.chunks(id).is_empty() {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
         if hypertable.declared().any(|dimension| table.column_by_id(dimension.column).is_none()) {

@@ -5,6 +5,7 @@ mod late_tables;
 mod loss;
 mod replicas;
 mod servers;
+mod spreading;
 mod tier;
 
 pub use loss::{Loss, VACANT};

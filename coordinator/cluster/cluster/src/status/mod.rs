@@ -52,6 +52,19 @@ pub struct ClusterStatus {
     pub slots: Vec<ListedSlot>,
     #[serde(default)]
     pub tier: TierReport,
+    #[serde(default)]
+    pub busy_chunk: Option<BusyChunk>,
+}
+
+/// A chunk that takes most writes, although a space column would spread them over more nodes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BusyChunk {
+    pub database: String,
+    pub table: String,
+    /// Its share of the recent writes to hypertables.
+    pub percent: u32,
+    /// It adds the space column. `None` if the table's definition suggests none.
+    pub statement: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use crate::sequencer::positions;
 use crate::sequencer::sequence_cache::SequenceCache;
 use crate::sequencer::state::{
     CatalogLog, ChangeMaps, Changes, History, Inventory, Leases, Mailboxes, NewChunks, Owed, Replication, SlotOwners,
-    Tiering,
+    Tiering, WriteShares,
 };
 use catalog::CatalogState;
 use cluster::clocks::Clocks;
@@ -68,6 +68,7 @@ pub struct Sequencer {
     /// Of the coordinators' group.
     pub(crate) roster: OnceLock<Arc<Roster>>,
     pub(crate) rules_report: OnceLock<Box<dyn Fn() -> RulesReport + Send + Sync>>,
+    pub(crate) write_shares: Mutex<WriteShares>,
 }
 
 impl Deref for Sequencer {
@@ -134,6 +135,7 @@ impl Sequencer {
             met: OnceLock::new(),
             roster: OnceLock::new(),
             rules_report: OnceLock::new(),
+            write_shares: Mutex::default(),
             tip: Mutex::new(machine),
             mirror,
         }

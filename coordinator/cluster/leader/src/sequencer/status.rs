@@ -4,7 +4,8 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::replicas::describe_chunks;
 use catalog::{CatalogState, NodeDef};
 use cluster::status::{
-    ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, PausedJob, RulesReport, TierReport,
+    BusyChunk, ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, PausedJob, RulesReport,
+    TierReport,
 };
 use proto::tier::Tier;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,7 +54,19 @@ impl Sequencer {
             backup_policies: self.policy_reports(&catalog),
             slots: self.listed_slots(),
             tier: self.tier_report(&catalog),
+            busy_chunk: self.busy_chunk(&catalog),
         }
+    }
+
+    fn busy_chunk(&self, catalog: &CatalogState) -> Option<BusyChunk> {
+        let (chunk, percent) = self.write_shares.lock().busiest()?;
+        let table = catalog.table_by_id(catalog.chunk_by_id(chunk)?.table)?;
+        catalog.useful_hash_slices(table).map(|_| BusyChunk {
+            database: table.database.clone(),
+            table: format!("{}.{}", table.schema, table.name),
+            percent,
+            statement: catalog.spreading_statement(table),
+        })
     }
 
     fn tier_report(&self, catalog: &CatalogState) -> TierReport {

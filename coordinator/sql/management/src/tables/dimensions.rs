@@ -174,11 +174,11 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
     Ok(vec![row])
 }
 
-/// Equal keys must lie in one chunk, so rows that are there already are placed again.
+/// The previous release gives a space column only to a table without chunks. Until the upgrade is finalized, the rows are placed again.
 fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Result<()> {
     let compressed = hypertable.compression.is_some();
     let change = CatalogChange::MakeHypertable { table: table.id, hypertable };
-    if host.is_empty(table) {
+    if host.catalog().chunks_fit_any_space(table.id) {
         return host.change(change);
     }
     let session = &mut *host.session;
@@ -186,11 +186,15 @@ fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Re
         if compressed || session.catalog().await.aggregates_over(table.id).next().is_some() {
             let what =
                 "a first space dimension for a hypertable that has rows, and compression or continuous aggregates";
-            return Err(Error::unsupported(what)
-                .hint("Create a new hypertable with the space dimension, and fill it with INSERT … SELECT."));
+            return Err(Error::unsupported(what).hint("Call seriatim.finalize_upgrade() first."));
         }
         session.rewrite_table(table, &[], vec![change]).await
     })
+}
+
+pub fn suggest_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, _) = host.hypertable(args.oid("hypertable"))?;
+    Ok(vec![vec![Value::opt_text(host.catalog().spreading_statement(&table))]])
 }
 
 pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {

@@ -160,6 +160,8 @@ impl Sequencer {
         }
         self.change_maps.write().note(&request.written, seq, self.clock.now_us());
         self.changes.lock().note(request.holders.chunks(), seq, self.sequence.oldest());
+        let of_hypertables = request.holders.touched.values().filter(|chunk| chunk.time != proto::TimeRange::ALL);
+        self.write_shares.lock().note(of_hypertables.map(|chunk| chunk.id));
         seq
     }
 }

@@ -116,12 +116,11 @@ fn units_by_node<'a>(
 ) -> BTreeMap<NodeName, Vec<Unit<'a>>> {
     let (catalog, mut by_node) = (&now.inventory.catalog, BTreeMap::<NodeName, Vec<Unit<'a>>>::new());
     for table in catalog.tables() {
-        let has_space = table.hypertable.as_ref().is_some_and(|hypertable| hypertable.space.is_some());
         let mut units = BTreeMap::<_, Unit<'a>>::new();
         for chunk in catalog.chunks(table.id).iter() {
             let bytes = chunk_bytes(chunk, stats);
             for replica in &chunk.replicas {
-                let key = (&replica.node, chunk.slots, (!has_space).then_some(chunk.id));
+                let key = (&replica.node, chunk.slots, (chunk.slots == proto::SlotSet::ALL).then_some(chunk.id));
                 units.entry(key).or_default().push((chunk, replica, bytes));
             }
         }

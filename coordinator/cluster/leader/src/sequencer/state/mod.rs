@@ -13,6 +13,7 @@ mod owed;
 mod replicas;
 mod slot_owners;
 mod tiering;
+mod write_shares;
 
 pub(crate) use barrier::{Barrier, Passage};
 pub(crate) use catalog_log::CatalogLog;
@@ -27,3 +28,4 @@ pub(crate) use owed::Owed;
 pub(crate) use replicas::{Progress, Replication};
 pub(crate) use slot_owners::{SlotOwner, SlotOwners};
 pub(crate) use tiering::{Moves, PendingMove, Tiering};
+pub(crate) use write_shares::WriteShares;
