@@ -299,6 +299,20 @@ pub struct Joining {
     /// Run sessions, but store no rows
     #[arg(long, env = "SERIATIM_NO_DATA")]
     pub no_data: bool,
+
+    /// The rack or availability zone of this machine. Replicas and voters go to different zones
+    #[arg(long, env = "SERIATIM_ZONE", value_name = "NAME", value_parser = zone_name)]
+    pub zone: Option<String>,
+}
+
+/// # Errors
+/// A name that is empty or long, or that could look like another.
+fn zone_name(text: &str) -> Result<String, String> {
+    let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+    match is_plain && (1..=63).contains(&text.len()) {
+        true => Ok(text.to_owned()),
+        false => Err("a zone has 1 to 63 letters, digits, hyphens, underscores or dots, as in eu-west-1a".to_owned()),
+    }
 }
 
 /// # Errors

@@ -12,7 +12,7 @@ use std::net::{SocketAddr, UdpSocket};
 
 pub async fn run(args: args::Server) -> anyhow::Result<()> {
     let timeout = args.sql.stop;
-    let Joining { join, join_timeout, advertise, no_data } = args.joining;
+    let Joining { join, join_timeout, advertise, no_data, zone } = args.joining;
     let seeds = join.into_iter().map(with_port).collect::<Vec<_>>();
     let (given_raft_addr, founders) = (args.group.raft_addr, args.group.group()?);
     let (address, raft_addr) = match &founders {
@@ -45,7 +45,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
     }
     let group = founders.unwrap_or_else(|| Group::of_directory(identity.group(), raft_addr));
     let local_nodes = identity.nodes(&group.group(), !no_data)?;
-    let server = Some(Place { joined: identity.newly_joined()?, identity, address, seeds });
+    let server = Some(Place { joined: identity.newly_joined()?, identity, address, zone, seeds });
     crate::cluster::serve_sql(ClusterOptions { local_nodes, group: Some(group), server, ..options }, timeout).await
 }
 

@@ -192,6 +192,7 @@ bugs! {
         LateTableMissesServers (Growth, Delays),
         ServerLeavesWithItsVote (Membership, Delays),
         LeaderKeepsItsVote (Membership, Delays),
+        ZonesIgnored (Zones, Delays),
         AnyClockDropsRows (Clocks, Delays),
         HistoryByOwnClock (Clocks, Delays),
         HistoryFillsDisk (History, Delays),

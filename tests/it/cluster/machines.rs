@@ -1,5 +1,5 @@
 //! Three processes of `seriatim server`: each on a host of its own with the usual ports where a test may make hosts, else on
-//! loopback. Two more machines can join them.
+//! loopback. Two more machines can join them, or three on loopback.
 
 use super::{
     Host, Network, Polling, Process, RECOVERY_SECONDS, Session, binary_path, command_of, connect, free_addrs,
@@ -13,7 +13,9 @@ use tokio_postgres::Config;
 
 /// The first machines, which are named in `--peers`.
 const FOUNDERS: usize = 3;
-const COUNT: usize = 5;
+const COUNT: usize = 6;
+/// A `Network` has no more addresses.
+const HOSTS_COUNT: u32 = 5;
 
 pub struct Machines {
     processes: [Option<Process>; COUNT],
@@ -64,7 +66,7 @@ impl Machines {
 
     pub fn on_hosts(flags: &[&str]) -> Machines {
         let mut machines = Machines::on_loopback(flags);
-        let network = Network::start(COUNT as u32).expect("network namespaces need root and iproute2");
+        let network = Network::start(HOSTS_COUNT).expect("network namespaces need root and iproute2");
         let addrs = |host: &Host| (5433..5437).map(|port| SocketAddr::new(host.there.parse().unwrap(), port)).collect();
         machines.addrs = network.hosts.iter().map(addrs).collect();
         machines.network = Some(network);

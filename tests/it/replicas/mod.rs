@@ -2,7 +2,7 @@
 //! `moves` while people write, `open_transactions` that follow them, `repair` of files, the SQL `functions`,
 //! three `servers` of which any one dies, `stale` directories that lack what they acknowledged, the `health` of
 //! servers that still answer, `sessions` on all of them, their `leases`, a `paused_gateway`,
-//! the `own_reads` of each, one `survivor`, and `growing` and shrinking.
+//! the `own_reads` of each, one `survivor`, `zones`, and `growing` and shrinking.
 
 mod bystanders;
 mod failures;
@@ -21,6 +21,7 @@ mod servers;
 mod sessions;
 mod stale;
 mod survivor;
+mod zones;
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Polling, Session, Shape};

@@ -3,6 +3,7 @@
 use crate::executor::{self, Host, between, now, one_of, percent, sleep, sleep_ms};
 use crate::network::Trouble;
 use crate::server;
+use crate::workload::Workload;
 use crate::world::{MACHINES_MAX, World};
 use std::ops::Range;
 use std::sync::Arc;
@@ -82,6 +83,9 @@ impl Scenario {
 
     /// Strikes once, and returns when that is mended.
     pub async fn strike(self, world: &Arc<World>) {
+        if world.workload == Workload::Zones && percent(40) {
+            return strike_zone(world).await;
+        }
         let (fault, victim) = self.draw();
         let machines = world.machines();
         let (leader, any) = (world.leader().unwrap_or_else(|| one_of(&machines)), one_of(&machines));
@@ -135,6 +139,34 @@ impl Scenario {
             }
             world.stricken.lock().remove(&host);
         }
+    }
+}
+
+/// A whole zone loses its power, or its lines to the other zones.
+async fn strike_zone(world: &Arc<World>) {
+    let zone = world.zone_around(one_of(&world.machines()));
+    if zone.iter().any(|host| world.stricken.lock().contains(host)) {
+        return;
+    }
+    world.stricken.lock().extend(&zone);
+    world.until_critical_step(one_of(&zone)).await;
+    let (loses_power, length) = (percent(50), Duration::from_millis(between(1000..4000)));
+    tracing::warn!(?zone, loses_power, ?length, "a zone fails");
+    world.count("zone failed");
+    for host in &zone {
+        if loses_power {
+            world.kill(*host, true);
+        } else {
+            let outside = (0..MACHINES_MAX).flat_map(Host::of_machine).filter(|other| !zone.contains(other));
+            outside.for_each(|other| world.network.cut(*host, other, length));
+        }
+    }
+    sleep(length).await;
+    for host in zone {
+        if loses_power {
+            restart(world, host).await;
+        }
+        world.stricken.lock().remove(&host);
     }
 }
 

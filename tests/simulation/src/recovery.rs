@@ -1,11 +1,13 @@
 //! What must be true some time after the last fault. Each check returns what is still wrong.
 
 use crate::tables::{self, Rows};
+use crate::workload::Workload;
 use crate::world::World;
 use catalog::{CatalogState, node_of_member};
 use definitions::Replica;
 use gateway::Cluster;
-use proto::CommitSeq;
+use proto::{CommitSeq, NodeName};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 macro_rules! ensure {
@@ -76,10 +78,40 @@ fn check_servers(world: &World, catalog: &CatalogState) -> Result<(), String> {
         let own = world.server(*index).unwrap().coordinator.voters();
         ensure!(own == voters, "machine {index} takes {own:?} for the voters, but they are {voters:?}");
     }
+    if world.workload == Workload::Zones {
+        return check_zones(world, catalog);
+    }
     let count = if servers.chosen().len() == 5 && running.len() >= 5 { 5 } else { running.len().min(3) };
     let chosen = servers.chosen().iter().filter(|number| servers.get(**number).is_some());
     let are_chosen = chosen.clone().filter(|number| voters.contains(number)).count() == chosen.count().min(count);
     ensure!(voters.len() == count && are_chosen, "{voters:?} vote, but {:?} were chosen", servers.chosen());
+    Ok(())
+}
+
+/// No two voters share a zone, and a chunk is in as many zones as it can be.
+fn check_zones(world: &World, catalog: &CatalogState) -> Result<(), String> {
+    let voters = catalog.servers().voters();
+    let zones = voters.iter().map(|number| world.workload.zone_of(*number as usize - 1)).collect::<BTreeSet<_>>();
+    ensure!((voters.len(), zones.len()) == (3, 3), "the voters {voters:?} are not one in each zone");
+    for chunk in catalog.all_chunks() {
+        let zones = chunk.nodes().filter_map(|node| world.workload.zone_of(machine_of(world, node)?));
+        let count = zones.collect::<BTreeSet<_>>().len();
+        ensure!(count == chunk.replicas.len().min(3), "replicas share a zone: {chunk:?}");
+    }
+    Ok(())
+}
+
+/// Every server that is left can read all commits of the replicated tables.
+pub fn check_available(world: &World) -> Result<(), String> {
+    let catalog = check_leases(world)?.catalog();
+    for cluster in world.machines().into_iter().filter_map(|index| world.cluster(index)) {
+        let serves =
+            |replica: &Replica| machine_of(world, &replica.node).is_some() && cluster.nodes().is_sound(replica);
+        for chunk in catalog.all_chunks() {
+            let factor = catalog.placement(catalog.table_by_id(chunk.table).unwrap()).factor;
+            ensure!(factor == 1 || chunk.in_sync().any(serves), "a chunk cannot be read: {chunk:?}");
+        }
+    }
     Ok(())
 }
 
@@ -106,7 +138,7 @@ pub fn read_stores(world: &World, catalog: &CatalogState, snapshot: CommitSeq) -
     let mut rows = Vec::new();
     for chunk in catalog.all_chunks() {
         let rows_of = |replica: &Replica| {
-            let index = world.machines().into_iter().find(|index| node_of_member(*index as u64 + 1) == replica.node);
+            let index = machine_of(world, &replica.node);
             let node = world.nodes[index.expect("a replica is on a machine that runs")].lock();
             tables::stored_rows(&node.as_ref().unwrap().store, chunk.table, replica.id, snapshot)
         };
@@ -115,4 +147,8 @@ pub fn read_stores(world: &World, catalog: &CatalogState, snapshot: CommitSeq) -
         rows.extend_from_slice(&copies[0]);
     }
     rows
+}
+
+fn machine_of(world: &World, node: &NodeName) -> Option<usize> {
+    world.machines().into_iter().find(|index| node_of_member(*index as u64 + 1) == *node)
 }

@@ -17,12 +17,17 @@ use std::time::Duration;
 
 const FAULTS_LENGTH: Duration = Duration::from_secs(7);
 const RECOVERY_MAX: Duration = Duration::from_secs(15);
+const ZONE_OUTAGE_MAX: Duration = Duration::from_secs(5);
 
 pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     let has_slots = world.workload == Workload::Slots;
     let few_positions = has_slots.then_some(Bug::FewPositions);
     Bug::inject(few_positions);
     found_cluster(world).await;
+    if world.workload == Workload::Zones {
+        add_machines_until(world, now() + RECOVERY_MAX).await;
+        eventually(|| recovery::check_nodes(world)).await;
+    }
     if world.workload.has_backups() {
         on_server(world, 0, backup::add_policy).await;
     }
@@ -81,6 +86,19 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     if world.workload == Workload::Tiers {
         tiers::finish(world).await;
     }
+    if world.workload == Workload::Zones {
+        lose_zone(world).await;
+    }
+}
+
+/// The leader's zone never comes back.
+async fn lose_zone(world: &World) {
+    eventually(|| recovery::check_all(world)).await;
+    let (zone, began) = (world.zone_around(world.leader().unwrap()), now());
+    world.machines.lock().retain(|index| !zone.contains(&Host::Server(*index)));
+    zone.into_iter().for_each(|host| world.kill(host, true));
+    eventually(|| recovery::check_available(world)).await;
+    assert!(now() - began <= ZONE_OUTAGE_MAX, "the loss of a zone stopped service for {:?}", now() - began);
 }
 
 pub async fn found_cluster(world: &Arc<World>) {
@@ -103,7 +121,7 @@ fn add_machine(world: &Arc<World>, index: usize) {
 
 /// Each waits for the one before, so that it gets the number that goes with its index.
 async fn add_machines_until(world: &Arc<World>, end: Duration) {
-    let mut next = world.workload.founders_count();
+    let mut next = world.machines().len();
     let count = MACHINES_MAX.min(next + 3);
     while now() < end && next < count {
         sleep_ms(0..2500).await;

@@ -104,7 +104,9 @@ async fn find_seat(lines: &Lines, index: usize, outbox: Arc<Peers>) -> Result<Se
     };
     assert_eq!(group.member, member, "a server has joined twice, or got another one's number");
     world.known_numbers.lock().insert(member);
-    let server = ServerSeat { identity, address, seeds, nodes: vec![(node_of_member(member), DEFAULT_NODE_PORT)] };
+    let zone = world.workload.zone_of(index).map(|zone| zone.to_string());
+    let server =
+        ServerSeat { identity, address, zone, seeds, nodes: vec![(node_of_member(member), DEFAULT_NODE_PORT)] };
     Ok(Seat { group, outbox, addresses, server: (!world.has_separate_nodes).then_some(server) })
 }
 

@@ -15,7 +15,7 @@ use std::ops::Range;
 use tracing_subscriber::fmt::format::Writer;
 
 /// Each workload comes once. Eight times as many seeds in a row pair each with each scenario.
-const SEEDS: u64 = 13;
+const SEEDS: u64 = 14;
 /// Most bugs show within the first few.
 const SEEDS_PER_BUG_MAX: u64 = 300;
 
@@ -69,6 +69,7 @@ const EXPECTED: &[&str] = &[
     "write by key",
     "write by key declined",
     "write by key with its commit",
+    "zone failed",
     "commit",
     "commit that outlived its lease",
     "one-round commit",

@@ -26,6 +26,8 @@ pub enum Workload {
     Slots,
     /// Chunks move to a bucket or to a directory, and back.
     Tiers,
+    /// Six servers are in three zones, which also fail as a whole.
+    Zones,
 }
 
 /// What one session does again and again.
@@ -45,7 +47,7 @@ pub enum Activity {
 }
 
 impl Workload {
-    pub const ALL: [Workload; 13] = {
+    pub const ALL: [Workload; 14] = {
         use Workload::*;
         [
             Appends,
@@ -61,6 +63,7 @@ impl Workload {
             Everything,
             Slots,
             Tiers,
+            Zones,
         ]
     };
 
@@ -72,7 +75,7 @@ impl Workload {
             Self::Asynchronous => &[AppendAsynchronously, BackUp],
             Self::Updates => &[Update, Update],
             Self::Definitions | Self::Growth => &[Update, Define],
-            Self::Moves => &[Append, Update, Move],
+            Self::Moves | Self::Zones => &[Append, Update, Move],
             Self::Membership => &[Update, ChangeServers],
             Self::Clocks => &[Update, UseClock],
             Self::Backups => &[Update, Define, BackUp],
@@ -87,8 +90,13 @@ impl Workload {
         if self == Self::Growth { 1 } else { 3 }
     }
 
+    /// Two founders share a zone, so a vote has to move.
+    pub fn zone_of(self, index: usize) -> Option<usize> {
+        (self == Self::Zones).then_some(index / 2)
+    }
+
     pub fn has_joins(self) -> bool {
-        self == Self::Growth || self.activities().contains(&Activity::ChangeServers)
+        matches!(self, Self::Growth | Self::Zones) || self.activities().contains(&Activity::ChangeServers)
     }
 
     pub fn has_backups(self) -> bool {

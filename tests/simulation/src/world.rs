@@ -208,6 +208,12 @@ impl World {
         self.machines.lock().clone()
     }
 
+    /// The hosts in this machine's zone.
+    pub fn zone_around(&self, index: usize) -> Vec<Host> {
+        let is_near = |other: &usize| self.workload.zone_of(*other) == self.workload.zone_of(index);
+        self.machines().into_iter().filter(is_near).flat_map(Host::of_machine).collect()
+    }
+
     pub fn server(&self, index: usize) -> Option<Arc<Server>> {
         self.servers.lock()[index].upgrade()
     }

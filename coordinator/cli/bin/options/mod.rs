@@ -134,6 +134,7 @@ impl ClusterOptions {
 pub struct Place {
     pub identity: ServerIdentity,
     pub address: String,
+    pub zone: Option<String>,
     pub seeds: Vec<String>,
     /// The cluster that it has just joined.
     pub joined: Option<proto::ClusterId>,
@@ -141,7 +142,13 @@ pub struct Place {
 
 impl Place {
     pub fn seat(&self, nodes: Vec<(NodeName, u16)>) -> ServerSeat {
-        ServerSeat { identity: self.identity.clone(), address: self.address.clone(), seeds: self.seeds.clone(), nodes }
+        ServerSeat {
+            identity: self.identity.clone(),
+            address: self.address.clone(),
+            zone: self.zone.clone(),
+            seeds: self.seeds.clone(),
+            nodes,
+        }
     }
 }
 

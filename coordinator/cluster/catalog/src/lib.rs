@@ -68,7 +68,7 @@ pub use objects::{
     node_of_member, predefined, rights_of, sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
-pub use placement::{Loss, Placement, VACANT, is_second_copy};
+pub use placement::{Loss, Placement, VACANT, crowding, is_second_copy};
 pub use publications::{PublishedRows, PublishedTable};
 pub use publish::Catalog;
 pub use restore::Restorable;

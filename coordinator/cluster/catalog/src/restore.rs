@@ -137,13 +137,9 @@ impl CatalogState {
             let groups = chunks.iter().map(|chunk| chunk.slots.iter().next()).collect::<BTreeSet<_>>();
             let placed = chunks.iter().map(|chunk| {
                 let group = groups.range(..chunk.slots.iter().next()).count();
-                let nodes =
-                    placement.from(if chunk.slots == proto::SlotSet::ALL { chunk.id.0.into() } else { group as i64 });
-                Arc::new(
-                    chunk.with(
-                        nodes.take(placement.factor).map(|node| Replica::new(node.clone(), replica_id())).collect(),
-                    ),
-                )
+                let position = if chunk.slots == proto::SlotSet::ALL { chunk.id.0.into() } else { group as i64 };
+                let nodes = placement.pick(self.servers(), position, placement.factor, &[], |_| true);
+                Arc::new(chunk.with(nodes.into_iter().map(|node| Replica::new(node, replica_id())).collect()))
             });
             all_placed.extend(placed);
         }

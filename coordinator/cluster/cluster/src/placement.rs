@@ -2,10 +2,10 @@
 //!
 //! Hash slice i of a time slice goes to data node i modulo their number; without a space dimension, slices
 //! go round the nodes; a plain table's only chunk goes where its oid falls. Further replicas go to the nodes that
-//! follow, and nodes that are down are passed over. A slice that exists keeps its time range
+//! follow, in other zones if possible, and nodes that are down are passed over. A slice that exists keeps its time range
 //! and the slots its chunks took, whatever the table's settings became since.
 
-use catalog::{ChunkIndex, Placement};
+use catalog::{ChunkIndex, Placement, Servers};
 use definitions::{ChunkDef, Replica, TableDef};
 use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TimeRange};
 
@@ -13,6 +13,7 @@ use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, Slot
 pub struct Site<'a> {
     pub table: &'a TableDef,
     pub placement: &'a Placement,
+    pub servers: &'a Servers,
     pub time: i64,
     pub slot: Slot,
     pub now_us: i64,
@@ -65,15 +66,14 @@ pub fn plan_chunk(
 /// As many as the factor says, of those that are up. When none is, one that is down: the write then says why. A replicated chunk
 /// with only one gets a second that is down: that replica falls behind with the first commit, which therefore gets hints.
 fn data_nodes(site: &Site<'_>, position: i64) -> Result<Vec<NodeName>> {
-    let placement = site.placement;
-    let up = placement.from(position).filter(|node| (site.is_up)(node));
-    let mut nodes = up.take(placement.factor).cloned().collect::<Vec<_>>();
+    let (placement, servers) = (site.placement, site.servers);
+    let mut nodes = placement.pick(servers, position, placement.factor, &[], site.is_up);
     if nodes.is_empty() {
-        nodes.extend(placement.from(position).next().cloned());
+        nodes = placement.pick(servers, position, 1, &[], |_| true);
     }
     if nodes.len() == 1 && placement.factor > 1 {
-        let absent = placement.from(position).find(|node| **node != nodes[0]);
-        nodes.extend(absent.cloned());
+        let absent = placement.pick(servers, position, 1, &[&nodes[0]], |_| true);
+        nodes.extend(absent);
     }
     match nodes.is_empty() {
         false => Ok(nodes),

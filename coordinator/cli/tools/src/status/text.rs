@@ -40,7 +40,8 @@ fn word(health: Health) -> &'static str {
 }
 
 fn members(status: &ClusterStatus) -> Vec<String> {
-    let mut rows = vec![["MEMBER", "ADDRESS", "STATE", "VERSION", "CLOCK"].map(str::to_owned)];
+    let zone = if status.members.iter().any(|member| member.zone.is_some()) { "ZONE" } else { "" };
+    let mut rows = vec![["MEMBER", "ADDRESS", "STATE", "VERSION", "CLOCK", zone].map(str::to_owned)];
     for member in &status.members {
         let state = match member.up {
             true if member.member == status.leader => "leader",
@@ -55,6 +56,7 @@ fn members(status: &ClusterStatus) -> Vec<String> {
             state.to_owned(),
             or_dash(member.version.clone()),
             or_dash(member.clock_offset_seconds.map(|offset| format!("{offset:+.3}s"))),
+            member.zone.clone().unwrap_or_default(),
         ]);
     }
     aligned(&rows)

@@ -176,6 +176,10 @@ pub enum ServerChange {
     Drop(u64),
     ChooseVoters(Vec<u64>),
     NoteVoters(Vec<u64>),
+    SetZone {
+        number: u64,
+        zone: Option<String>,
+    },
 }
 
 /// Stored as JSON: a variant may be added, never changed. The numbers are the oids of publications.

@@ -67,6 +67,9 @@ pub struct ServerDef {
     pub is_leaving: bool,
     /// `None` for a founder.
     pub joined_us: Option<i64>,
+    /// Its `--zone`, as it last announced it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
 }
 
 /// Empty unless the cluster consists of servers.
@@ -79,6 +82,8 @@ pub struct Servers {
     pub(crate) version: u64,
     pub(crate) founders_count: u64,
     pub(crate) chosen: Vec<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) choice_overrides_zones: bool,
 }
 
 impl Servers {
@@ -126,6 +131,11 @@ impl Servers {
         &self.chosen
     }
 
+    /// Whether the voters were chosen when zones were known. Founders and earlier choices give way to servers in other zones.
+    pub fn choice_overrides_zones(&self) -> bool {
+        self.choice_overrides_zones
+    }
+
     pub fn voters(&self) -> Vec<u64> {
         self.all().filter(|server| server.is_voter).map(|server| server.number).collect()
     }
@@ -148,6 +158,7 @@ impl Servers {
             }
         }
         self.chosen = distinct.into_iter().collect();
+        self.choice_overrides_zones = self.listed.values().any(|server| server.zone.is_some());
         Ok(())
     }
 }

@@ -7,7 +7,9 @@ mod replicas;
 mod servers;
 mod spreading;
 mod tier;
+mod zones;
 
 pub use loss::{Loss, VACANT};
 pub use replicas::{Placement, is_second_copy};
 pub(crate) use servers::refused;
+pub use zones::crowding;

@@ -40,15 +40,6 @@ pub struct Placement {
     pub factor: usize,
 }
 
-impl Placement {
-    /// All nodes, going round from this position.
-    pub fn from(&self, position: i64) -> impl Iterator<Item = &NodeName> {
-        let first = position.checked_rem_euclid(self.nodes.len() as i64).unwrap_or(0);
-        let (before, behind) = self.nodes.split_at(first as usize);
-        behind.iter().chain(before)
-    }
-}
-
 impl CatalogState {
     pub fn next_replica(&self) -> u32 {
         self.next_replica.max(ReplicaId::FURTHER.0)

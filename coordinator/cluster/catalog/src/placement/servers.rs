@@ -61,6 +61,7 @@ impl CatalogState {
                 }
             }
             ServerChange::SetAddress { number, address } => servers.edit(*number)?.address.clone_from(address),
+            ServerChange::SetZone { number, zone } => servers.edit(*number)?.zone.clone_from(zone),
             ServerChange::Attach(number) => next.attach_server(*number)?,
             ServerChange::SetLeaving { number, is_leaving } => next.set_leaving(*number, *is_leaving)?,
             ServerChange::Drop(number) => {

@@ -20,6 +20,7 @@ use crate::slots::ListedSlot;
 use crate::tier::TierStatus;
 use catalog::Restorable;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ClusterStatus {
@@ -186,6 +187,9 @@ pub struct ReplicaReport {
     /// Their table is replicated, but their new commits go to one disk.
     #[serde(default)]
     pub chunks_single_copy: usize,
+    /// By zone, the chunks whose new commits go to several disks that are all there.
+    #[serde(default)]
+    pub chunks_in_one_zone: BTreeMap<String, usize>,
     #[serde(default)]
     pub chunks_hinted: usize,
     #[serde(default)]

@@ -74,6 +74,7 @@ fn of(status: &ClusterStatus, backup_age_max: Option<Duration>) -> Vec<Problem> 
     problems.check_members(status);
     problems.check_nodes(status);
     problems.check_replicas(status);
+    problems.check_zones(status);
     problems.check_tier(status);
     problems.check_rules(status);
     problems.check_work(status, backup_age_max);
@@ -156,6 +157,33 @@ impl Problems {
         }
         if replicas.behind_seconds > BEHIND_SECONDS_MAX {
             self.warn(format!("a replica has been behind for {}", age(replicas.behind_seconds)), view);
+        }
+    }
+
+    fn check_zones(&mut self, status: &ClusterStatus) {
+        let zones = status.members.iter().filter_map(|member| member.zone.as_deref()).collect::<BTreeSet<_>>();
+        if zones.is_empty() {
+            return;
+        }
+        for member in &status.members {
+            if member.zone.is_none() && (member.is_voter || member.data_node.is_some()) {
+                self.warn(format!("member {} has no zone", member.member), "Restart it with --zone.");
+            }
+        }
+        let voters = || status.members.iter().filter(|member| member.is_voter);
+        for zone in zones {
+            let (count, all) = (voters().filter(|voter| voter.zone.as_deref() == Some(zone)).count(), voters().count());
+            if count > 1 && 2 * count > all {
+                let remedy = "The cluster stops if that zone fails. Run servers in three zones, and spread any choice of seriatim.set_voters() over them.";
+                self.warn(format!("{count} of {all} voters are in zone {zone}"), remedy);
+            }
+        }
+        for (zone, count) in &status.replicas.chunks_in_one_zone {
+            let remedy = "They move apart by themselves once their tables have a data node that is up in another zone.";
+            self.warn(
+                format!("{count} of {} chunks have all their copies in zone {zone}", status.replicas.chunks),
+                remedy,
+            );
         }
     }
 
@@ -330,6 +358,24 @@ mod tests {
         ] {
             assert_eq!(found, [Health::Critical]);
         }
+    }
+
+    #[test]
+    fn a_zone_that_the_cluster_depends_on_is_named() {
+        let messages = |zones: &str, chunks_count: usize| {
+            let (mut status, mut problems) = (ClusterStatus::default(), Problems::default());
+            for (member, letter) in (1..).zip(zones.chars()) {
+                let zone = (letter != '-').then(|| letter.to_string());
+                status.members.push(MemberReport { member, zone, is_voter: true, ..MemberReport::default() });
+            }
+            status.replicas.chunks = 9;
+            status.replicas.chunks_in_one_zone.extend((chunks_count > 0).then(|| ("b".to_owned(), chunks_count)));
+            problems.check_zones(&status);
+            problems.0.into_iter().map(|problem| problem.message).collect::<Vec<_>>()
+        };
+        assert!(["---", "a", "abc", "aabbc"].into_iter().all(|zones| messages(zones, 0).is_empty()));
+        assert_eq!(messages("aa-", 0), ["member 3 has no zone", "2 of 3 voters are in zone a"]);
+        assert_eq!(messages("abc", 4), ["4 of 9 chunks have all their copies in zone b"]);
     }
 
     #[test]

@@ -12,6 +12,7 @@ pub struct MemberReport {
     pub member: u64,
     /// Where the other members reach it.
     pub address: Option<String>,
+    pub zone: Option<String>,
     pub is_voter: bool,
     pub is_leaving: bool,
     /// That of a server.

@@ -131,7 +131,8 @@ impl Transaction {
         now_us: i64,
     ) -> Result<ChunkDef> {
         let is_up = &|node: &NodeName| self.can_write_to(node);
-        let site = Site { table, placement: &self.view.placement(table), time, slot, now_us, is_up };
+        let (placement, servers) = (self.view.placement(table), self.view.servers());
+        let site = Site { table, placement: &placement, servers, time, slot, now_us, is_up };
         let id = ChunkId(self.cluster.try_new_id(IdKind::Chunk)?);
         let chunk = plan_chunk(&site, id, &[self.view.chunks(table.id)], || self.cluster.new_replica_id())?;
         // No rows may be staged under placeholder ids.

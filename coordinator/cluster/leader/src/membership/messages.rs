@@ -29,6 +29,7 @@ pub(crate) struct Announcement {
     pub(crate) is_inquiry: bool,
     pub(crate) address: String,
     pub(crate) has_data: bool,
+    pub(crate) zone: Option<String>,
     pub(crate) nodes: Vec<(NodeName, u16)>,
     /// Of the listing that it has.
     pub(crate) version: Option<(u64, u64)>,

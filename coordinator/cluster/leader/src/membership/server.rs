@@ -13,6 +13,7 @@ pub struct ServerSeat {
     pub identity: ServerIdentity,
     /// Where the others reach it, as `host:port`.
     pub address: String,
+    pub zone: Option<String>,
     /// The addresses in `--join`.
     pub seeds: Vec<String>,
     /// The data nodes in its process, with their ports on the same host.
@@ -30,6 +31,7 @@ pub(crate) struct Heard {
 /// What one server knows of the others.
 pub(crate) struct Server {
     pub(crate) address: String,
+    pub(crate) zone: Option<String>,
     pub(crate) seeds: Vec<String>,
     pub(crate) nodes: Vec<(NodeName, u16)>,
     pub(crate) state: Mutex<State>,
@@ -38,7 +40,7 @@ pub(crate) struct Server {
 impl Server {
     /// `incarnation` is that of the log's directory.
     pub(crate) fn new(seat: ServerSeat, member: u64, incarnation: u64) -> Server {
-        let ServerSeat { identity, address, seeds, nodes } = seat;
+        let ServerSeat { identity, address, zone, seeds, nodes } = seat;
         let state = State {
             identity: identity.of_directory(member, incarnation),
             heard: BTreeMap::new(),
@@ -47,7 +49,7 @@ impl Server {
             leader: None,
             clock_offset_us: 0,
         };
-        Server { address, seeds, nodes, state: Mutex::new(state) }
+        Server { address, zone, seeds, nodes, state: Mutex::new(state) }
     }
 
     pub(crate) fn has_data(&self) -> bool {

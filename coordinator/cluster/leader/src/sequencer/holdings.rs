@@ -118,13 +118,14 @@ impl Holdings {
     /// The chunk for each site: one that exists, another transaction's, or a new one.
     pub(crate) fn open_chunks(&self, txn: u64, sites: Sites) -> Result<Vec<Arc<ChunkDef>>> {
         let (sequencer, Sites { table, nodes, factor, left_out, points }) = (&self.sequencer, sites);
-        let placement = Placement { nodes, factor };
+        let (placement, catalog) = (Placement { nodes, factor }, sequencer.catalog());
         // Retention may go by the time at which a chunk was created.
         let now_us = sequencer.agreed_now_us().unwrap_or_else(|| sequencer.clock.now_us());
         let is_up = &|node: &NodeName| sequencer.node_up(node) && !left_out.contains(node);
         let mut chunks = Vec::new();
         for (time, slot) in points {
-            let site = Site { table: &table, placement: &placement, time, slot, now_us, is_up };
+            let site =
+                Site { table: &table, placement: &placement, servers: catalog.servers(), time, slot, now_us, is_up };
             let chunk = sequencer.new_chunks.open(&site, || Arc::clone(&sequencer.newest.read()))?;
             // A transaction counts once among the users of a chunk.
             if self.with(txn, |held| held.chunks.insert((table.id, chunk.id))) != Ok(true) {

@@ -93,6 +93,7 @@ impl Sequencer {
         let (Some(roster), catalog) = (self.roster.get(), self.catalog()) else { return Vec::new() };
         let reports = catalog.servers().all().map(|server| MemberReport {
             address: Some(server.address.clone()),
+            zone: server.zone.clone(),
             is_voter: server.is_voter,
             is_leaving: server.is_leaving,
             data_node: server.nodes.first().map(ToString::to_string),

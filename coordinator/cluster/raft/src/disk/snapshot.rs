@@ -36,6 +36,7 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// One before 22 does not record dropped chunks, converted columns, grown row types and what has paused a job. It has no finished
 /// rows in continuous aggregates, no disabled foreign keys, no collations and no order of the expressions of an index. It has no
 /// text search, equal NULLs in keys, constraint triggers, names of NOT NULL constraints and jobs of pg_cron, and reports PostgreSQL 15.
+/// Its servers have no zones.
 pub const FORMAT: Window = Window { previous: 21, current: 22 };
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;

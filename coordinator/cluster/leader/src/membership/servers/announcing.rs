@@ -224,6 +224,7 @@ impl Coordinator {
             is_inquiry: false,
             address: server.address.clone(),
             has_data: server.has_data(),
+            zone: server.zone.clone(),
             nodes: server.nodes.clone(),
             version: self.listing().map(|listing| listing.version()),
             disk_problem: self.problem_of_disk(&self.health.own().disk),

@@ -164,6 +164,8 @@ impl Coordinator {
             Candidate {
                 number,
                 is_chosen: servers.chosen().contains(&number),
+                overrides_zones: servers.choice_overrides_zones() && servers.chosen().contains(&number),
+                zone: other.zone.clone(),
                 has_data: !other.nodes.is_empty(),
                 is_up: recent.is_some_and(|heard| heard.announcement.disk_problem.is_none()),
                 is_gone: recent.is_none() && now >= last + self.options.replicas.replace_after,
@@ -184,7 +186,7 @@ impl Coordinator {
     }
 }
 
-/// Has the catalog know a server's address and data nodes as it has announced them.
+/// Has the catalog know a server's address, zone and data nodes as it has announced them.
 async fn follow(sequencer: &Arc<Sequencer>, heard: Heard) -> Result<()> {
     let (catalog, number, address) = (sequencer.catalog(), heard.peer.member, heard.announcement.address);
     let Some(listed) = catalog.servers().get(number) else { return Ok(()) };
@@ -193,6 +195,12 @@ async fn follow(sequencer: &Arc<Sequencer>, heard: Heard) -> Result<()> {
         proto::mark!("recovery: a server has a new address");
         tracing::info!(server = number, address, "a server has a new address");
         change(sequencer, ServerChange::SetAddress { number, address }).await?;
+    }
+    // The zone comes before the node, so that no chunk is placed there without it.
+    let zone = heard.announcement.zone;
+    if listed.zone != zone && catalog.stores_zones() {
+        tracing::info!(server = number, ?zone, "a server has a new zone");
+        change(sequencer, ServerChange::SetZone { number, zone }).await?;
     }
     for (name, port) in heard.announcement.nodes {
         let is_known = catalog.node(&name).is_ok();

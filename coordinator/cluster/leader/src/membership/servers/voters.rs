@@ -2,14 +2,19 @@
 //!
 //! The chosen servers vote, and others make up the number. That is three or five, or all servers while there are fewer than three.
 //! A server without data that was not chosen votes only to make the number odd, because such servers are expected to come and go.
+//! A server in a zone with fewer votes comes before all of that, unless the operator chose the voters when zones were known.
 
+use catalog::crowding;
 use consensus::{Configuration, MemberChange};
 
 /// A server that is not leaving, as the leader sees it.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Candidate {
     pub(super) number: u64,
     pub(super) is_chosen: bool,
+    /// It was chosen to vote in whichever zone it is.
+    pub(super) overrides_zones: bool,
+    pub(super) zone: Option<String>,
     pub(super) has_data: bool,
     pub(super) is_up: bool,
     /// It has been down for so long that nobody counts on it.
@@ -56,6 +61,12 @@ fn wanted(now: &Configuration, leader: u64, candidates: &[Candidate], count: usi
         4 => 3,
         other => other,
     };
+    for next in 0..count {
+        let used = || ranked[..next].iter().map(|one| one.zone.as_deref());
+        let key = |one: &Candidate| (one.is_gone, !one.overrides_zones, crowding(one.zone.as_deref(), used()));
+        let best = (next..ranked.len()).min_by_key(|at| key(ranked[*at])).unwrap_or(next);
+        ranked[next..=best].rotate_right(1);
+    }
     ranked.iter().take(count).map(|one| one.number).collect()
 }
 
@@ -65,9 +76,16 @@ mod tests {
 
     /// The voters in the end. A letter for each server from 1: `c`hosen, `j`oined, `n`o data, `d`own, `g`one, or `-` for leaving.
     fn final_voters(voters: &[u64], servers: &str, count: usize) -> Vec<u64> {
+        final_voters_in("", voters, servers, count)
+    }
+
+    /// `zones` has a letter for each server too. A server `C` was chosen when they were known.
+    fn final_voters_in(zones: &str, voters: &[u64], servers: &str, count: usize) -> Vec<u64> {
         let candidate = |(number, kind): (u64, char)| Candidate {
             number,
-            is_chosen: "cdg".contains(kind),
+            is_chosen: "Ccdg".contains(kind),
+            overrides_zones: kind == 'C',
+            zone: zones.chars().nth(number as usize - 1).map(String::from),
             has_data: kind != 'n',
             is_up: !"dg".contains(kind),
             is_gone: kind == 'g',
@@ -99,6 +117,17 @@ mod tests {
         assert_eq!(final_voters(&[1, 2, 3], "cgcj", 3), [1, 3, 4]);
         assert_eq!(final_voters(&[1, 2, 3], "cdcj", 3), [1, 2, 3]);
         assert_eq!(final_voters(&[1, 2, 3], "cgc", 3), [1, 2, 3]);
+    }
+
+    #[test]
+    fn votes_go_to_different_zones_unless_the_operator_insists() {
+        assert_eq!(final_voters_in("xxyyzz", &[1, 2, 3], "cccjjj", 3), [1, 3, 5]);
+        assert_eq!(final_voters_in("xxyyzz", &[1, 3, 5], "CCCjjj", 3), [1, 2, 3]);
+        assert_eq!(final_voters_in("xxxyyz", &[1, 2, 3, 4, 5], "cccccj", 5), [1, 2, 4, 5, 6]);
+        assert_eq!(final_voters_in("xxyyz", &[1, 2, 3], "cccjn", 3), [1, 3, 5]);
+        assert_eq!(final_voters_in("xyzxyz", &[1, 2, 3], "ccdjjj", 3), [1, 2, 3]);
+        assert_eq!(final_voters_in("xyzxyz", &[1, 2, 3], "ccgjjj", 3), [1, 2, 6]);
+        assert_eq!(final_voters_in("xyzxy", &[1, 2, 3], "ccgjj", 3), [1, 2, 4]);
     }
 
     #[test]

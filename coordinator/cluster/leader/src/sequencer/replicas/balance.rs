@@ -85,12 +85,9 @@ impl Situation<'_> {
             return Some(ReplicaChange::Replaced.of(chunk, moved));
         }
         let staying = || replicas().filter(|replica| !chunk.is_leaving(replica));
-        // The nodes behind that of the first replica: chunks that lay together do so again.
-        let position = placement.nodes.iter().position(|node| *node == chunk.replicas[0].node).unwrap_or(0);
-        let free =
-            placement.from(position as i64).find(|node| self.up.contains(node) && chunk.replica_on(node).is_none());
         if let Some(going) = staying().find(|replica| self.must_go(replica)) {
             let others = staying().filter(is_settled).filter(|other| !self.must_go(other)).count();
+            let free = self.free_node(chunk, placement, Some(going.id));
             return match others >= placement.factor || going.state == ReplicaState::EMPTY {
                 true => Some(ReplicaChange::Remove.of(chunk, going.id)),
                 // A move that cannot end yet has taken the last node. Its copy serves as the replacement.
@@ -101,13 +98,106 @@ impl Situation<'_> {
                         .find(|other| other.id != going.id && other.instead_of.is_some_and(may_stay))?;
                     Some(ReplicaChange::InsteadOf(going.id).of(chunk, arrived.id))
                 }
-                false => Some(self.add(chunk, free?, Some(going.id))),
+                false => Some(self.add(chunk, &free?, Some(going.id))),
             };
         }
-        free.filter(|_| staying().count() < placement.factor).map(|node| self.add(chunk, node, None))
+        if staying().count() < placement.factor {
+            return Some(self.add(chunk, &self.free_node(chunk, placement, None)?, None));
+        }
+        let is_at_rest = replicas().all(|replica| is_settled(&replica) && replica.instead_of.is_none());
+        if is_at_rest { self.move_apart(chunk, placement) } else { None }
+    }
+
+    /// Moves a replica out of the zone that has most. Rebalancing never crowds a zone more, so nothing moves to and fro.
+    fn move_apart(&self, chunk: &ChunkDef, placement: &Placement) -> Option<CatalogChange> {
+        let crowded = chunk.replicas.iter().map(|replica| (self.crowding(chunk, replica, &replica.node), replica));
+        let (most, replica) = crowded.filter(|(count, _)| *count > 0).max_by_key(|(count, _)| *count)?;
+        let free = self.free_node(chunk, placement, Some(replica.id))?;
+        (self.crowding(chunk, replica, &free) < most).then(|| self.add(chunk, &free, Some(replica.id)))
+    }
+
+    /// With how many of the chunk's other replicas this one would share a zone on that node.
+    pub(super) fn crowding(&self, chunk: &ChunkDef, replica: &Replica, node: &NodeName) -> usize {
+        self.inventory.catalog.servers().crowding(node, staying_nodes(chunk, Some(replica.id)))
+    }
+
+    /// The search begins at the node of the first replica, so chunks that lay together do so again.
+    fn free_node(&self, chunk: &ChunkDef, placement: &Placement, instead_of: Option<ReplicaId>) -> Option<NodeName> {
+        let position = placement.nodes.iter().position(|node| *node == chunk.replicas[0].node).unwrap_or(0);
+        let used = staying_nodes(chunk, instead_of).collect::<Vec<_>>();
+        let is_free = |node: &NodeName| self.up.contains(node) && chunk.replica_on(node).is_none();
+        placement.pick(self.inventory.catalog.servers(), position as i64, 1, &used, is_free).pop()
     }
 
     pub(super) fn add(&self, chunk: &ChunkDef, node: &NodeName, instead_of: Option<ReplicaId>) -> CatalogChange {
         ReplicaChange::Add { node: node.clone(), instead_of }.of(chunk, (self.new_id)())
+    }
+}
+
+fn staying_nodes(chunk: &ChunkDef, except: Option<ReplicaId>) -> impl Iterator<Item = &NodeName> {
+    let staying = chunk.replicas.iter().filter(move |replica| Some(replica.id) != except && !chunk.is_leaving(replica));
+    staying.map(|replica| &replica.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sequencer::replicas::rebalance::Rebalancing;
+    use crate::sequencer::state::inventory::tests::{NODES, commit, filled};
+    use catalog::{ServerChange, ServerDef, node_of_member};
+    use std::cell::Cell;
+    use std::collections::BTreeMap;
+
+    /// The servers that will have each chunk after one round. Three chunks in turn begin on 23, 13 and 12.
+    fn places(
+        zones: &str,
+        chunks_count: u32,
+        gone: &[&str],
+        decide: fn(&Situation<'_>) -> Vec<CatalogChange>,
+    ) -> Vec<String> {
+        let (mut catalog, next) = (filled(1, chunks_count), Cell::new(ReplicaId::FURTHER.0));
+        let servers = (1..).zip(zones.chars()).map(|(number, letter)| ServerDef {
+            number,
+            nodes: vec![node_of_member(number)],
+            zone: (letter != '-').then(|| letter.to_string()),
+            ..ServerDef::default()
+        });
+        commit(&mut catalog, &[CatalogChange::Server(ServerChange::Found(servers.collect()))]);
+        let changes = decide(&Situation {
+            inventory: &Inventory::new(&catalog, BTreeSet::new()),
+            up: NODES.into_iter().filter(|node| !gone.contains(node)).map(NodeName::from).collect(),
+            gone: gone.iter().copied().map(NodeName::from).collect(),
+            away: BTreeSet::new(),
+            settled: CommitSeq::MAX,
+            new_id: &|| ReplicaId(next.replace(next.get() + 1)),
+        });
+        commit(&mut catalog, &changes);
+        let nodes = catalog.all_chunks().map(|chunk| staying_nodes(chunk, None).collect::<BTreeSet<_>>());
+        nodes.map(|nodes| nodes.into_iter().map(|node| &node.as_str()[2..]).collect::<String>()).collect()
+    }
+
+    #[test]
+    fn replicas_move_apart_only_if_another_zone_can_take_one() {
+        for zones in ["----", "a---", "aaaa", "abca"] {
+            assert_eq!(places(zones, 3, &[], |now| now.repairs()), ["23", "13", "12"], "{zones}");
+        }
+        assert_eq!(places("aaab", 3, &["dn4"], |now| now.repairs()), ["23", "13", "12"]);
+        assert_eq!(places("aaab", 3, &[], |now| now.repairs()), ["24", "34", "14"]);
+    }
+
+    #[test]
+    fn a_replacement_avoids_the_zone_of_the_replica_that_stays() {
+        assert_eq!(places("abba", 3, &["dn1"], |now| now.repairs()), ["24", "34", "24"]);
+    }
+
+    #[test]
+    fn rebalancing_puts_no_two_replicas_into_one_zone() {
+        let found = places("abca", 60, &[], |now| {
+            let (newcomers, filling) = (BTreeSet::new(), BTreeSet::new());
+            let mut rebalancing = Rebalancing { imbalance_bytes_max: 0, plan_bytes_max: u64::MAX, newcomers, filling };
+            rebalancing.plan(now, &BTreeMap::new())
+        });
+        assert!(found.iter().any(|nodes| nodes.contains('4')), "{found:?}");
+        assert!(found.iter().all(|nodes| nodes != "14"), "{found:?}");
     }
 }

@@ -78,7 +78,11 @@ impl Rebalancing {
             let targets = now.inventory.catalog.placement(now.inventory.table_of(unit[0].0)).nodes;
             let offers = targets.into_iter().filter_map(|to| {
                 let difference = loads[from].saturating_sub(*loads.get(&to)?);
-                let movable = unit.iter().copied().filter(|(chunk, ..)| chunk.replica_on(&to).is_none()).collect();
+                let may_move = |chunk: &ChunkDef, replica: &Replica| {
+                    chunk.replica_on(&to).is_none()
+                        && now.crowding(chunk, replica, &to) <= now.crowding(chunk, replica, from)
+                };
+                let movable = unit.iter().copied().filter(|(chunk, replica, _)| may_move(chunk, replica)).collect();
                 let moved = Some(bytes_of(&movable)).filter(|moved| *moved > 0)?;
                 let is_worth_it = difference > self.tolerance(&to, loads[from]).max(moved + moved / 4);
                 is_worth_it.then(|| (u128::from(moved) * u128::from(difference - moved), to, movable, moved))

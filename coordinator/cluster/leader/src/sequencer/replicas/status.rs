@@ -56,6 +56,9 @@ impl Sequencer {
             report.chunks_single_copy += (count - hinted) * usize::from(factor > 1 && chunk.in_sync().count() == 1);
             report.chunks_under_replicated += count * usize::from(healthy < factor);
             report.chunks_unavailable += count * usize::from(healthy == 0);
+            if let Some(zone) = only_zone(catalog, chunk).filter(|_| factor > 1) {
+                *report.chunks_in_one_zone.entry(zone.to_owned()).or_default() += count;
+            }
         }
         report.chunks_diverged =
             self.replication.diverged.lock().iter().filter_map(|id| catalog.chunk_by_id(*id)).count();
@@ -174,6 +177,13 @@ impl Sequencer {
         }
         Ok(false)
     }
+}
+
+/// The zone that has all copies of the chunk's new commits, if there are several copies.
+fn only_zone<'a>(catalog: &'a CatalogState, chunk: &ChunkDef) -> Option<&'a str> {
+    let nodes = chunk.nodes().chain(catalog.hints(chunk.id).map(|hints| &hints.place.node));
+    let zones = nodes.map(|node| catalog.servers().zone_of(node)).collect::<Vec<_>>();
+    if zones.len() > 1 && zones.iter().all(|zone| *zone == zones[0]) { zones[0] } else { None }
 }
 
 fn stalled(reason: &str) -> Error {

@@ -117,6 +117,7 @@ fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("up", Value::Bool(server.up)),
             ("leaving", Value::Bool(server.is_leaving)),
             ("version", server.version.map_or(Value::Null, Value::text)),
+            ("zone", server.zone.map_or(Value::Null, Value::text)),
         ])
     });
     rows.collect()

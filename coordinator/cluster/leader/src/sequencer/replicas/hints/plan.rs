@@ -124,9 +124,13 @@ impl CommitHints {
         let first = (chunk.id.0 as usize).checked_rem(links.len())?;
         links.rotate_left(first);
         let is_draining = |link: &Link| catalog.node(link.name()).is_ok_and(|node| node.draining);
-        let link = links
-            .iter()
-            .min_by_key(|link| (falls_behind(link), !link.is_up(), is_draining(link), !own.contains(link.name())))?;
+        // The zone of a replica that falls behind may be failing as a whole, so a third zone is best.
+        let servers = catalog.servers();
+        let crowding =
+            |node: &NodeName| (servers.crowding(node, [&source.node]), servers.crowding(node, chunk.nodes()));
+        let link = links.iter().min_by_key(|link| {
+            (falls_behind(link), !link.is_up(), crowding(link.name()), is_draining(link), !own.contains(link.name()))
+        })?;
         let chunks = HintChunks { rows: sequencer.new_replica_id(), removals: sequencer.new_replica_id() };
         let place = Arc::new(HintPlace { node: link.name().clone(), chunks });
         proposed.insert(chunk.id, Arc::downgrade(&place));
