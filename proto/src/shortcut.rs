@@ -165,6 +165,8 @@ shortcuts! {
     // A shortcut's position is its bit on the wire, so new ones go here.
     /// A data node runs a simple, cached fragment over few rows without operators.
     Pipelines = "pipelines",
+    /// A restore of a whole cluster sends the backup's segments to the data nodes, instead of loading their rows.
+    RestoredSegments = "restored_segments",
 }
 
 const _: () = assert!(Shortcut::ALL.len() <= u64::BITS as usize);

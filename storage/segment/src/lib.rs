@@ -134,7 +134,7 @@ pub struct SegmentRecord {
     pub seq_min: u64,
     pub seq_max: u64,
     /// It was written before its transaction committed: all rows belong to commit `seq_min`, and `__seq` has their
-    /// subtransactions.
+    /// subtransactions. A restored segment counts as spilled too, because its `__seq` has the commits of another cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_spilled: bool,
     /// Smallest and largest value of the layout's time column, both included.

@@ -310,7 +310,9 @@ async fn only_the_restore_that_began_last_writes_to_the_cluster() {
     assert_ne!(first.code("COMMIT").await, "");
     first.run("ROLLBACK").await;
     assert_eq!(first.code(&rows).await, "55000");
-    assert_eq!(first.code("RESTORE END").await, "55000");
+    for statement in ["RESTORE SEQUENCE", "RESTORE SEGMENTS", "RESTORE END"] {
+        assert_eq!(first.code(statement).await, "55000", "{statement}");
+    }
     second.run("BEGIN").await;
     send(&second, &rows, body).await;
     second.run("COMMIT").await;
@@ -434,7 +436,7 @@ async fn a_restored_cluster_runs_no_job_that_can_delete_until_somebody_decides()
 }
 
 /// Both streams of a command, whatever its exit code.
-fn printed(arguments: &[&str]) -> String {
+pub fn printed(arguments: &[&str]) -> String {
     tokio::task::block_in_place(|| outcome_of(binary().args(arguments)).1)
 }
 

@@ -9,5 +9,6 @@ pub mod partial_restore;
 pub mod publications;
 pub mod restore_chunks;
 mod revert;
+mod segments;
 pub mod snapshots;
 pub mod undo;

@@ -103,7 +103,9 @@ async fn a_server_without_shortcuts_takes_none_and_answers_the_same() {
         assert_eq!(fast, plain);
     }
     assert_eq!(plain.taken(), []);
-    assert_eq!(fast.taken(), Shortcut::ALL, "the workload must take each shortcut");
+    // That one needs an empty cluster, and is compared in `backups::segments`.
+    let all = Shortcut::ALL.iter().copied().filter(|shortcut| *shortcut != Shortcut::RestoredSegments);
+    assert_eq!(fast.taken(), all.collect::<Vec<_>>(), "the workload must take each shortcut");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -122,7 +122,9 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
     if let Run::Segment(_, segment, deletes) = run
         && [segment.record.seq_min, segment.record.seq_max].iter().all(|seq| seqs.contains(&CommitSeq(*seq)))
     {
-        return Ok(file(segment, deletes, &seqs, keeps_place));
+        let record = segment.record.clone();
+        let record = if keeps_place { record } else { SegmentRecord { place: Place::Local, ..record } };
+        return Ok(file(segment, record, deletes, &seqs));
     }
     let removed = run
         .deletes()
@@ -145,9 +147,8 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
     Ok(Box::new(batches.flat_map(move |versions| or_error(versions.and_then(&changes)))))
 }
 
-fn file(segment: &Arc<OpenSegment>, deletes: &PartDeletes, seqs: &Seqs, keeps_place: bool) -> Frames {
-    let record = segment.record.clone();
-    let record = if keeps_place { record } else { SegmentRecord { place: Place::Local, ..record } };
+/// The importer lists the file as `record`.
+pub(super) fn file(segment: &Arc<OpenSegment>, record: SegmentRecord, deletes: &PartDeletes, seqs: &Seqs) -> Frames {
     let head = frame::encode(&Head::Segment(record), &[]);
     let bytes =
         Arc::clone(segment).file_bytes(PIECE_BYTES as u64).map(|piece| Ok(frame::encode(&Head::FileBytes, &piece?)));

@@ -5,7 +5,8 @@
 //! `history` reads it from segments and delta alike · `identity` names a row on every replica, and `search` finds it ·
 //! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits,
 //! whose rows `gather` makes into segments, and whose `removals` wait until `install` lists it all · `scrub` checks files and sums
-//! rows up · `window` shows a range of commits to a query · `tier` moves the history to a slower place.
+//! rows up · `window` shows a range of commits to a query · `tier` moves the history to a slower place · `snapshot` exports
+//! the rows without their history, for another cluster.
 //!
 //! `wal::replication` has the formats. The coordinator decides which replicas exchange what.
 
@@ -19,6 +20,7 @@ mod install;
 mod removals;
 mod scrub;
 mod search;
+mod snapshot;
 mod tier;
 mod window;
 

@@ -96,6 +96,46 @@ fn transaction(dice: &Dice, seq: u64, one: &Replica, other: Option<&Replica>, ro
 }
 
 #[test]
+fn an_exported_snapshot_has_its_rows_in_one_commit_of_another_cluster() {
+    for seed in 0..12 * rounds() {
+        println!("seed {seed}");
+        let (dice, mut rows, mut snapshots) = (Dice::new(seed), Vec::new(), Vec::new());
+        let [source, scratch, mut target] = [1, 2, 3].map(|id| Replica::new(seed, id));
+        let first = CommitSeq::before(1).0 + 100;
+        for seq in first..=first + 9 {
+            transaction(&dice, seq, &source, None, &mut rows);
+            snapshots.push((seq, rows.clone()));
+            if dice.one_in(3) {
+                source.store().seal(ReplicaId(source.id)).unwrap();
+            }
+        }
+        scratch.import(&source.export(0, first + 4)).unwrap();
+        scratch.import(&source.export(first + 4, first + 9)).unwrap();
+
+        // The new commit is below, among or above those in the files.
+        let ((snapshot, mut rows), commit) = (dice.pick(&snapshots), dice.pick(&[first - 50, first + 3, first + 50]));
+        let exported =
+            scratch.store().export_snapshot(ReplicaId(scratch.id), CommitSeq(snapshot), CommitSeq(commit), layout());
+        let (frames, rows_count) = exported.unwrap();
+        assert_eq!(rows_count, rows.len() as u64);
+        target.import(&frames.map(Result::unwrap).collect::<Vec<_>>()).unwrap();
+        assert!(target.changes(commit, first + 99).is_empty());
+        for seq in commit..commit + 4 {
+            for snapshot in [seq, first + 99] {
+                let found = addressed(target.store(), request(target.id, snapshot)).unwrap();
+                let mut found = found.into_iter().map(|(row, _)| row).collect::<Vec<_>>();
+                found.sort();
+                assert_eq!(found, rows);
+            }
+            transaction(&dice, seq + 1, &target, None, &mut rows);
+            target.store().seal(ReplicaId(target.id)).unwrap();
+            target.store().merge_due().unwrap();
+            target.restart();
+        }
+    }
+}
+
+#[test]
 fn a_replica_and_its_hints_show_the_rows_of_every_snapshot() {
     let chunks = wal::replication::HintChunks { rows: ReplicaId(3), removals: ReplicaId(4) };
     for seed in 0..12 * rounds() {

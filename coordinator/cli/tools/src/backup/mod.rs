@@ -2,8 +2,8 @@
 //! `manifest` names and orders them, and `layer` writes and reads the files that hold their rows.
 //!
 //! A backup (`write`) is one transaction. It takes each chunk as a replica that is behind would: segments as the files they are,
-//! and only the commits since the backup before. A `restore` puts each chunk together in a scratch store and sends its rows as
-//! ordinary writes. That costs the time of a load; in return the new cluster may have any nodes, and its own commit sequences.
+//! and only the commits since the backup before. A `restore` puts each chunk together in a scratch store, and sends its `segments`,
+//! or else its rows as ordinary writes. Either way the new cluster may have any nodes, and has its own commit sequences.
 //! A frequent policy's backups also have the `past` since the one before, so that any `moment` can be restored.
 //! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups.
 //!
@@ -36,6 +36,7 @@ mod rescue;
 mod restore;
 mod scheduled;
 mod scratch;
+mod segments;
 mod selection;
 mod source;
 mod stale;

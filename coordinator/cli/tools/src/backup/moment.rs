@@ -24,6 +24,8 @@ pub struct Moment {
     pub catalog: Arc<CatalogState>,
     /// An encoded `CatalogBackup` with that catalog, in which nothing is dirty.
     pub encoded: String,
+    /// As `CatalogBackup::format`.
+    pub format: u32,
     /// As `CatalogBackup::dirty`. `stale` finds those spans among them that have really changed.
     pub dirty: BTreeMap<TableId, TimeRanges>,
     /// The backup that has its rows.
@@ -82,8 +84,9 @@ impl Moment {
         let mut backup = manifest.decoded()?;
         let dirty = take_dirty(&mut backup);
         let encoded = if dirty.is_empty() { manifest.catalog.clone() } else { String::from_utf8(backup.encode())? };
+        let (format, entry) = (backup.format, entry.clone());
         let (catalog, time_us, snapshot) = (backup.catalog, entry.time_us, CommitSeq::MAX);
-        Ok(Moment { time_us, snapshot, catalog, encoded, dirty, entry: entry.clone(), manifest, shortfall })
+        Ok(Moment { time_us, snapshot, catalog, encoded, format, dirty, entry, manifest, shortfall })
     }
 
     /// The moment in the past of this backup, or why that lacks it.
@@ -155,7 +158,8 @@ impl Moment {
         then.dirty = dirty_spans(&then.catalog, &backup, &manifest);
         let dirty = take_dirty(&mut then);
         let (encoded, snapshot, catalog) = (String::from_utf8(then.encode())?, then.snapshot, then.catalog);
-        Ok(Moment { time_us, snapshot, catalog, encoded, dirty, entry: entry.clone(), manifest, shortfall: None })
+        let (format, entry) = (backup.format, entry.clone());
+        Ok(Moment { time_us, snapshot, catalog, encoded, format, dirty, entry, manifest, shortfall: None })
     }
 
     /// The layers that have the chunk's rows, or why there are none.

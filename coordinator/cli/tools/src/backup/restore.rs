@@ -1,6 +1,6 @@
 //! Filling a cluster from a backup: the catalog, then table by table. Nobody reads or writes the tables until all is there. A
-//! whole cluster is closed meanwhile and takes many transactions. One table, one database or the missing chunks of a table are a
-//! single transaction.
+//! whole cluster is closed meanwhile and takes `segments` if it can, or else rows in many transactions. One table, one database
+//! or the missing chunks of a table are rows in a single transaction.
 
 use super::Restore;
 use super::clusters;
@@ -11,6 +11,7 @@ use super::manifest::{Entry, instant, shown};
 use super::moment::Moment;
 use super::repository::Repository;
 use super::scratch::Scratch;
+use super::segments;
 use super::source::copied;
 use super::stale::StaleSpans;
 use super::tiering;
@@ -26,10 +27,12 @@ use futures::SinkExt;
 use futures::future::try_join_all;
 use gateway::{ChunksFromBackup, PartialRestore};
 use proto::{ChunkId, CommitSeq, ReplicaId};
+use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
+use tokio::task::block_in_place;
 use tokio_postgres::{Client, Config};
 
 /// Of one transaction: far less than the smallest node keeps in memory.
@@ -110,6 +113,9 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
         None => target.send("RESTORE CATALOG", encoded.into()).await?,
     };
     let mut reader = Reader::new(repository, moment, scratch, args.skip_damaged, chunks.len());
+    if target.scope == Scope::Cluster {
+        reader.segments_commit = segments::commit_for(&target.client, moment).await?;
+    }
     for table in &tables {
         reader.send_table(&target, table, &catalog.chunks(table.id).iter().collect::<Vec<_>>()).await?;
     }
@@ -169,6 +175,8 @@ struct Reader<'a> {
     moment: &'a Moment,
     scratch: Scratch,
     stale: StaleSpans,
+    /// `None`: it sends rows.
+    segments_commit: Option<CommitSeq>,
     skips_damaged: bool,
     chunks_count: usize,
     done_count: usize,
@@ -189,6 +197,7 @@ impl<'a> Reader<'a> {
             moment,
             scratch,
             stale: StaleSpans::default(),
+            segments_commit: None,
             skips_damaged,
             chunks_count,
             done_count: 0,
@@ -202,7 +211,12 @@ impl<'a> Reader<'a> {
         let (catalog, failure) = (moment.catalog.as_ref(), || format!("cannot restore table {}", table.name));
         let hint = if target.scope == Scope::Chunks { RANGE_HINT } else { SKIP_HINT };
         let mut unsent = Unsent::default();
-        for group in groups::of(chunks, |chunk| moment.manifest.bytes_of(chunk.id)) {
+        // Disks that wait for the tier may have room for only one more chunk.
+        let groups = match self.segments_commit.is_some() && !target.moves_chunks {
+            true => groups::side_by_side(chunks, |chunk| moment.manifest.bytes_of(chunk.id)),
+            false => groups::of(chunks, |chunk| moment.manifest.bytes_of(chunk.id)),
+        };
+        for group in groups {
             if std::io::stderr().is_terminal() {
                 let Reader { done_count, chunks_count, rows_count, .. } = self;
                 write!(std::io::stderr(), "{done_count} of {chunks_count} chunks, {rows_count} rows\r")?;
@@ -213,12 +227,12 @@ impl<'a> Reader<'a> {
             // The store remembers consecutive ids as one range.
             let ids = (1..=group.len()).map(|at| ReplicaId((self.done_count + at) as u32)).collect::<Vec<_>>();
             let assembled = try_join_all(group.iter().zip(&ids).map(|(chunk, id)| self.assemble(chunk, *id))).await?;
-            let mut scans = Vec::new();
+            let mut sound = Vec::new();
             for ((chunk, id), assembled) in group.iter().zip(&ids).zip(assembled) {
                 match assembled {
                     Ok(()) => {
                         self.stale.add_changes(moment, table, chunk, &self.scratch.store, *id)?;
-                        scans.push(scan(&self.scratch.store, *id, table, moment.snapshot)?);
+                        sound.push((chunk.id, *id));
                     }
                     Err(damage) if self.skips_damaged => {
                         self.skipped_count += 1;
@@ -228,7 +242,10 @@ impl<'a> Reader<'a> {
                     Err(damage) => bail!("cannot restore {}: {damage}; {hint}", described(catalog, chunk)),
                 }
             }
-            unsent = self.send_scans(target, table, scans, unsent).await.with_context(failure)?;
+            match self.segments_commit {
+                Some(commit) => self.send_segments(target, table, &sound, commit).await.with_context(failure)?,
+                None => unsent = self.send_scans(target, table, &sound, unsent).await.with_context(failure)?,
+            }
             for chunk in group.iter().filter(|chunk| target.moves_chunks && chunk.wants_tier()) {
                 self.rows_count += target.send_rows(table, unsent.take()?).await.with_context(failure)?;
                 target.client.batch_execute(&format!("RESTORE TIER OF CHUNK {}", chunk.id)).await?;
@@ -248,14 +265,33 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Each chunk comes with its id in the scratch store.
+    async fn send_segments(
+        &mut self,
+        target: &Target,
+        table: &TableDef,
+        chunks: &[(ChunkId, ReplicaId)],
+        commit: CommitSeq,
+    ) -> anyhow::Result<()> {
+        let (store, snapshot, mut exports) = (&self.scratch.store, self.moment.snapshot, VecDeque::new());
+        for (chunk, id) in chunks {
+            let (frames, rows_count) = block_in_place(|| store.export_snapshot(*id, snapshot, commit, table.layout()))?;
+            exports.extend((rows_count > 0).then_some((*chunk, frames)));
+            self.rows_count += rows_count;
+        }
+        segments::send(&target.client, exports).await
+    }
+
     /// The next batch is read while the server takes one. Gives the rows that wait for more.
     async fn send_scans(
         &mut self,
         target: &Target,
         table: &TableDef,
-        scans: Vec<ChunkScan>,
+        chunks: &[(ChunkId, ReplicaId)],
         mut unsent: Unsent,
     ) -> anyhow::Result<Unsent> {
+        let scans = chunks.iter().map(|(_, id)| scan(&self.scratch.store, *id, table, self.moment.snapshot));
+        let scans = scans.collect::<anyhow::Result<Vec<_>>>()?;
         let (read, mut encoded) = tokio::sync::mpsc::channel(1);
         let reading = tokio::task::spawn_blocking(move || {
             for batch in scans.into_iter().flatten() {

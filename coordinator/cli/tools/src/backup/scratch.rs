@@ -1,4 +1,4 @@
-//! A store in `TMPDIR`, in which the layers of one chunk, or of a few small ones, are put together.
+//! A store in `TMPDIR`, in which the layers of one chunk, or of a few smaller ones, are put together.
 
 use super::layer::Damaged;
 use super::manifest::Manifest;

@@ -1,10 +1,12 @@
 //! The cluster's side of a backup: the catalog and the chunks of one snapshot, each chunk as a catch-up would get it. And of a
-//! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
+//! restore: another cluster's catalog, whose rows then come as `segments`, or as any others do. Where it all is kept, the client knows.
 
 mod job;
 mod partial_restore;
+mod segments;
 
 pub use partial_restore::{ChunksFromBackup, PartialRestore};
+pub use segments::SegmentRestore;
 
 use crate::{Cluster, Transaction};
 use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, ChunkMove, Period, Restorer, errors};
@@ -28,7 +30,7 @@ const RESTORED_CHUNKS_MAX: usize = 1000;
 #[derive(Serialize, Deserialize)]
 pub struct CatalogBackup {
     /// That of a coordinator's directory.
-    format: u32,
+    pub format: u32,
     pub time_us: i64,
     pub snapshot: CommitSeq,
     pub catalog: Arc<CatalogState>,

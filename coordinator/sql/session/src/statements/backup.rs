@@ -12,9 +12,9 @@ use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use gateway::{CatalogBackup, Cluster, PartialRestore};
+use gateway::{CatalogBackup, Cluster, PartialRestore, SegmentRestore};
 use parking_lot::Mutex;
-use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState, TableId};
+use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, Shortcut, SqlState, TableId};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use std::sync::Arc;
 use syntax::ast::BackupStmt;
@@ -34,6 +34,7 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
     if matches!(
         command,
         BackupStmt::BeginRestore
+            | BackupStmt::Segments
             | BackupStmt::Rows(_)
             | BackupStmt::Stale(_)
             | BackupStmt::Tier(_)
@@ -56,6 +57,14 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             done("BACKUP")
         }
         BackupStmt::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
+        BackupStmt::Sequence => {
+            let commit = cluster.restored_commit(restorer)?;
+            let commit = commit.filter(|_| session.txn.shortcuts().takes_always(Shortcut::RestoredSegments));
+            Ok(message(commit.map(|commit| commit.0.to_string()).unwrap_or_default().into_bytes()))
+        }
+        BackupStmt::Segments => {
+            Ok(Outcome::CopyIn(Box::new(SegmentSink(SegmentRestore::new(Arc::clone(&cluster), restorer)?))))
+        }
         BackupStmt::Part => {
             session.txn.check_writable("RESTORE")?;
             sink(Target::Part(Arc::clone(&session.server), transaction, session.txn.database.clone()))
@@ -122,6 +131,26 @@ fn message(bytes: Vec<u8>) -> Outcome {
 fn copy_out(frames: FrameStream) -> Outcome {
     let stream = frames.map_ok(|bytes| CopyBlock { message_ends: vec![bytes.len()], bytes, rows_count: 1 }).boxed();
     Outcome::CopyOut { columns_count: 1, format: CopyFormat::Binary, stream }
+}
+
+struct SegmentSink(SegmentRestore);
+
+impl CopySink for SegmentSink {
+    fn columns_count(&self) -> usize {
+        1
+    }
+
+    fn format(&self) -> CopyFormat {
+        CopyFormat::Binary
+    }
+
+    fn write(&mut self, bytes: Bytes) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.0.write(bytes))
+    }
+
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Result<u64>> {
+        Box::pin(async move { self.0.finish().await.map(|()| 0) })
+    }
 }
 
 struct Sink {

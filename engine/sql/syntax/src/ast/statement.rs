@@ -267,6 +267,10 @@ pub enum BackupStmt {
     EndChunks,
     /// `RESTORE CATALOG`.
     BeginRestore,
+    /// `RESTORE SEQUENCE` gives the commit sequence for restored segments, or nothing if the cluster takes only rows.
+    Sequence,
+    /// `RESTORE SEGMENTS` fills some chunks, whatever becomes of its transaction.
+    Segments,
     /// `RESTORE ROWS OF 16384`.
     Rows(TableId),
     /// `RESTORE STALE OF 16384` takes the spans in which the finished rows in this table of partials are out of date.

@@ -72,7 +72,15 @@ impl Sequencer {
     /// Sends markers for as long as the leadership lasts.
     pub(crate) fn keep_markers(self: &Arc<Self>) {
         let interval = self.options.check_interval.max(self.options.marker_interval_min);
-        self.repeat(interval, |sequencer| async move { sequencer.mark_changed_nodes().await });
+        let mut has_marked_restore = false;
+        self.repeat(interval, move |sequencer| {
+            // The imports of a restore pass only the links of its gateway. So all nodes are marked during it, and once after it.
+            let catalog = sequencer.catalog();
+            if catalog.was_restored() && !std::mem::replace(&mut has_marked_restore, !catalog.is_restoring()) {
+                sequencer.nodes.all().iter().for_each(|link| link.acknowledged().lock().needs_marker = true);
+            }
+            async move { sequencer.mark_changed_nodes().await }
+        });
     }
 
     pub async fn mark_changed_nodes(self: &Arc<Self>) {

@@ -31,7 +31,8 @@ impl Sequencer {
         // In this order: what is in sync in the catalog has the snapshot.
         let snapshot = self.sequence.read();
         let (catalog, seq) = (self.catalog(), snapshot.seq());
-        let Some(chunk) = catalog.chunk(chunk) else { return Verified::default() };
+        // A restore does not fill the replicas of a chunk at the same moment.
+        let Some(chunk) = catalog.chunk(chunk).filter(|_| !catalog.is_restoring()) else { return Verified::default() };
         let replicas = chunk.in_sync().cloned().collect::<Vec<_>>();
         let digests = replicas.into_iter().map(|replica| async move {
             let digest = async { self.nodes.link(&replica.node)?.digest(replica.id, seq, access).await }.await;

@@ -87,6 +87,10 @@ impl Sequencer {
 
     /// One plan follows the other until the nodes are level.
     async fn rebalance(self: Arc<Self>, rebalancing: &mut Rebalancing, level: &mut Option<Level>) {
+        // The sizes mean nothing yet, and a move could take away the only replica that is being filled.
+        if self.catalog().is_restoring() {
+            return;
+        }
         let places = self.decide_on(BTreeMap::new(), CommitSeq::ZERO, |now| {
             now.is_calm().then(|| (now.up.clone(), now.inventory.placements_changed))
         });

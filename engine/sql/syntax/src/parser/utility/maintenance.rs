@@ -52,6 +52,8 @@ impl Parser<'_> {
                 after: CommitSeq(self.expect("AFTER", Self::integer)?),
             },
             () if self.eat("RESTORE CATALOG") => BackupStmt::BeginRestore,
+            () if self.eat("RESTORE SEQUENCE") => BackupStmt::Sequence,
+            () if self.eat("RESTORE SEGMENTS") => BackupStmt::Segments,
             () if self.eat("RESTORE ROWS OF") => BackupStmt::Rows(TableId(self.integer()?)),
             () if self.eat("RESTORE STALE OF") => BackupStmt::Stale(TableId(self.integer()?)),
             () if self.eat("RESTORE TIER OF CHUNK") => BackupStmt::Tier(ChunkId(self.integer()?)),
