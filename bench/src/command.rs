@@ -14,6 +14,7 @@ use crate::moving_in::MovingInArgs;
 use crate::positions::PositionsArgs;
 use crate::rules::RulesArgs;
 use crate::shortcuts::ShortcutsArgs;
+use crate::size::SizeArgs;
 use crate::tiers::TiersArgs;
 use clap::{Parser, Subcommand};
 
@@ -34,6 +35,8 @@ pub enum Command {
     Live(LiveArgs),
     /// Weeks of sensors' readings on three servers, beside TimescaleDB: queries of few and of all series, and panels beside a writer.
     Application(ApplicationArgs),
+    /// Billions of readings and millions of series, beside a fiftieth of them: queries, restarts, a restore and more. It can be resumed.
+    Size(SizeArgs),
     /// A folder of schema, data and queries from elsewhere, beside DuckDB and ClickHouse, with the answers compared.
     Folder(FolderArgs),
     /// Generates TPC-H with the Python package duckdb-extension-tpch, and runs it as a folder.

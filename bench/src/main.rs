@@ -7,7 +7,7 @@
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
 //! `application` keeps weeks of readings, and asks for another series each time. `moving-in` imports from InfluxDB and Prometheus.
-//! `positions` joins positions with fences, and searches vectors.
+//! `positions` joins positions with fences, and searches vectors. `size` operates a cluster with billions of rows.
 //! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
@@ -53,6 +53,7 @@ mod scans;
 mod servers;
 mod shortcuts;
 mod side_by_side;
+mod size;
 mod tiers;
 mod timing;
 mod wire;
@@ -78,6 +79,7 @@ async fn main() -> Result<()> {
             of_rows(EventsArgs { rows, comparison }, workload::live::generate).await
         }
         Command::Application(args) => application::run(&args).await,
+        Command::Size(args) => size::run(&args).await,
         Command::Folder(args) => folder::run(&args).await,
         Command::Tpch(args) => folder::tpch(args).await,
         Command::Shortcuts(args) => shortcuts::run(&args).await,

@@ -3,7 +3,7 @@
 use crate::cluster::{leader_among, peak_mib, processor_time, until_idle};
 use crate::http::Connection;
 use crate::load::{connect, value};
-use crate::process::{Process, scratch_dir};
+use crate::process::{Process, remove_dir, scratch_dir, tied_command};
 use anyhow::{Context, Result, bail, ensure};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -59,8 +59,14 @@ impl Servers {
 
     /// Three servers with 1 GiB each. They continue with what an earlier run has left in `dir`, which is not removed.
     pub async fn open(binary: &Path, dir: &Path) -> Result<Servers> {
+        Servers::open_with(binary, dir, 1).await
+    }
+
+    /// As `open`, with another budget.
+    pub async fn open_with(binary: &Path, dir: &Path, memory_gib: u32) -> Result<Servers> {
         std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
-        Servers::start_in(binary, dir, VOTERS, vec![ELECTION_TIMEOUT.to_owned(), "--memory=1GiB".to_owned()]).await
+        Servers::start_in(binary, dir, VOTERS, vec![ELECTION_TIMEOUT.to_owned(), format!("--memory={memory_gib}GiB")])
+            .await
     }
 
     async fn start_in(binary: &Path, dir: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
@@ -79,8 +85,8 @@ impl Servers {
 
     /// Adds a server and waits for it, so that their numbers follow their order.
     pub async fn join(&mut self, binary: &Path) -> Result<()> {
-        let peers = self.peers.clone();
-        self.spawn(binary, &["--join", &peers, "--advertise", &free_addr()?.to_string()])?;
+        let (peers, addr) = (self.peers.clone(), lasting_addr(&self.dir, self.all.len() + 1, "raft")?);
+        self.spawn(binary, &["--join", &peers, "--advertise", &addr.to_string()])?;
         self.until_ready().await
     }
 
@@ -88,7 +94,7 @@ impl Servers {
         let number = self.all.len() + 1;
         let addr = |role: &str| lasting_addr(&self.dir, number, role);
         let (sql_addr, http_addr, node_addr) = (addr("sql")?, addr("http")?, addr("node")?);
-        let mut command = Command::new(binary);
+        let mut command = tied_command(binary);
         command.args(["server", "--trust", "--log", "error"]).args(&self.flags).args(flags);
         command.arg("--data-dir").arg(self.dir.join(format!("server{number}")));
         for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", node_addr)] {
@@ -101,7 +107,7 @@ impl Servers {
     }
 
     /// Waits until every server reaches every data node.
-    async fn until_ready(&mut self) -> Result<()> {
+    pub async fn until_ready(&mut self) -> Result<()> {
         let pings = (1..=self.all.len()).map(|number| format!("ping_data_node('dn{number}')")).collect::<Vec<_>>();
         let (query, started) = (format!("SELECT {}", pings.join(" AND ")), Instant::now());
         for server in &mut self.all {
@@ -123,6 +129,15 @@ impl Servers {
         self.all.iter_mut().for_each(|server| server.process.kill());
         self.all.iter_mut().try_for_each(Server::start_again)?;
         self.until_ready().await
+    }
+
+    /// Kills a server and removes its data. An interruption leaves it all of its files or none.
+    pub fn lose_disk(&mut self, index: usize) -> Result<()> {
+        let lost = self.dir.join("lost");
+        self.all[index].process.kill();
+        remove_dir(&lost)?;
+        std::fs::rename(self.dir.join(format!("server{}", index + 1)), &lost)?;
+        remove_dir(&lost)
     }
 
     /// Waits until the rows of a load are in segments, and compacted.
@@ -154,7 +169,7 @@ impl Servers {
     }
 
     /// The sum over all servers and labels. It is zero for a release that lacks the gauge.
-    async fn gauge(&self, name: &str) -> Result<f64> {
+    pub async fn gauge(&self, name: &str) -> Result<f64> {
         let mut sum = 0.0;
         for server in &self.all {
             let page = Connection::open(server.http_addr).await?.get("/metrics").await?;
@@ -217,7 +232,14 @@ impl Server {
 fn lasting_addr(dir: &Path, number: usize, role: &str) -> Result<SocketAddr> {
     let path = dir.join(format!("server{number}.{role}"));
     if !path.exists() {
-        std::fs::write(&path, free_addr()?.to_string())?;
+        let taken = std::fs::read_dir(dir)?.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
+        let (taken, mut addr) = (taken.collect::<Vec<_>>(), free_addr()?.to_string());
+        // An interrupted run may have stored addresses on which nobody listens yet.
+        while taken.contains(&addr) {
+            addr = free_addr()?.to_string();
+        }
+        std::fs::write(dir.join("address"), addr)?;
+        std::fs::rename(dir.join("address"), &path)?;
     }
     Ok(std::fs::read_to_string(&path)?.parse()?)
 }

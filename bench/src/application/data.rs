@@ -138,15 +138,15 @@ impl Dataset {
 
     /// The rows of `readings` with these numbers, in the text format of COPY.
     pub fn readings(self, numbers: Range<u64>) -> String {
-        let mut text = String::new();
+        let (mut text, mut time) = (String::new(), String::new());
         for number in numbers {
-            let time_s = self.start_s() + number / self.slots * self.shape.interval_s();
-            let series = self.series(number % self.slots, time_s);
-            let Reading { temp, power, energy, status, firmware } = series.reading(time_s);
-            let (time, key) = (time_text(time_s as i64), series.key());
-            let temp = temp.map_or_else(|| "\\N".to_owned(), |temp| temp.to_string());
-            writeln!(text, "{time}\t{key}\t{temp}\t{power}\t{energy}\t{status}\t{{\"firmware\": {firmware}}}")
-                .expect("a string grows");
+            let (slot, time_s) = (number % self.slots, self.start_s() + number / self.slots * self.shape.interval_s());
+            if slot == 0 || time.is_empty() {
+                time = time_text(time_s as i64);
+            }
+            let series = self.series(slot, time_s);
+            text.extend([time.as_str(), "\t", series.key().as_str(), "\t"]);
+            series.reading(time_s).push_to(&mut text);
         }
         text
     }
@@ -193,6 +193,43 @@ impl Series {
     }
 }
 
+impl Reading {
+    /// Ends a line of COPY. It avoids `write!`, which is too slow for billions of rows.
+    fn push_to(&self, text: &mut String) {
+        match self.temp {
+            Some(temp) => push_decimal(text, temp),
+            None => text.push_str("\\N"),
+        }
+        text.push('\t');
+        push_decimal(text, self.power);
+        text.push('\t');
+        push_integer(text, self.energy);
+        text.extend(["\t", self.status, "\t{\"firmware\": "]);
+        push_integer(text, self.firmware);
+        text.push_str("}\n");
+    }
+}
+
+/// The number is positive, and has at most two decimal places.
+fn push_decimal(text: &mut String, number: f64) {
+    let hundredths = (number * 100.0 + 0.5) as u64;
+    push_integer(text, hundredths / 100);
+    if !hundredths.is_multiple_of(100) {
+        text.push('.');
+        push_integer(text, hundredths / 10 % 10);
+    }
+    if !hundredths.is_multiple_of(10) {
+        push_integer(text, hundredths % 10);
+    }
+}
+
+fn push_integer(text: &mut String, number: u64) {
+    if number >= 10 {
+        push_integer(text, number / 10);
+    }
+    text.push(char::from(b'0' + (number % 10) as u8));
+}
+
 /// A step of SplitMix64, which maps different numbers to different ones.
 pub fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -205,6 +242,18 @@ pub fn mix(number: u64) -> u64 {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn rows_have_the_text_that_format_gives_them() {
+        let data = Dataset { shape: Shape::Fleet, slots: 7, days: 3 };
+        let lines = (3..5000_u64).map(|number| {
+            let (slot, time_s) = (number % 7, data.start_s() + number / 7 * 300);
+            let Reading { temp, power, energy, status, firmware } = data.series(slot, time_s).reading(time_s);
+            let (time, temp) = (time_text(time_s as i64), temp.map_or("\\N".to_owned(), |temp| temp.to_string()));
+            format!("{time}\t{slot}\t{temp}\t{power}\t{energy}\t{status}\t{{\"firmware\": {firmware}}}")
+        });
+        assert_eq!(data.readings(3..5000).lines().collect::<Vec<_>>(), lines.collect::<Vec<_>>());
+    }
 
     #[test]
     fn more_days_and_more_series_change_no_row() {

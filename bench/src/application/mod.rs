@@ -4,10 +4,10 @@
 //! that keep a rate. A run leaves the rows as they were loaded, so that the next one can use them. `orders` is a shape with tables
 //! and statements of its own.
 
-mod data;
+pub mod data;
 mod orders;
-mod queries;
-mod side;
+pub mod queries;
+pub mod side;
 mod traffic;
 
 use crate::answers::{Row, difference};

@@ -13,13 +13,13 @@ use std::path::Path;
 use std::pin::pin;
 use tokio_postgres::Client;
 
-const COPY_ROWS: u64 = 100_000;
+pub const COPY_ROWS: u64 = 100_000;
 const COPY_SLOTS: u64 = 1000;
 /// One CopyData message.
 const BLOCK_BYTES: usize = 1 << 20;
 
 /// Queries of `readings` are meant to read that table, and the new rows that are dropped must not stay in the aggregate.
-const OUR_SETTINGS: &str = "SET seriatim.use_continuous_aggregates = off; SET seriatim.refresh_before_drop = off";
+pub const OUR_SETTINGS: &str = "SET seriatim.use_continuous_aggregates = off; SET seriatim.refresh_before_drop = off";
 /// The time of workers would not be counted. A series may have more rows than one statement may decompress by default.
 const PEER_SETTINGS: &str = "SET max_parallel_workers_per_gather = 0; SET max_parallel_maintenance_workers = 0;
     SET jit = off; SET random_page_cost = 1.1; SET timescaledb.max_tuples_decompressed_per_dml_transaction = 0";

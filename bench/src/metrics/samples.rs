@@ -4,12 +4,16 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::ops::Range;
+use std::sync::LazyLock;
 
 pub const HOST_SERIES: usize = 250;
 pub const REQUEST_SAMPLES: usize = 2_000;
 pub const INTERVAL_S: u64 = 15;
+const REGIONS: usize = 5;
 
 type Labels = Vec<(&'static str, String)>;
+/// The encoded labels of a series that come before and after `instance`.
+type Template = [Vec<u8>; 2];
 
 pub struct Scrapes {
     pub hosts: usize,
@@ -37,7 +41,8 @@ impl Scrapes {
 /// Packed bodies, in order of time. The first `changing` series of each host change their values, and the others stand still.
 pub fn requests(hosts: usize, times_s: Range<u64>, interval_s: u64, changing: usize) -> impl Iterator<Item = Bytes> {
     let own = series_of_host();
-    let all = (0..hosts).flat_map(|host| own.iter().map(move |labels| Series::new(host, labels.clone())));
+    let all = (0..hosts).flat_map(|host| own.iter().zip(labels_of_host(host)));
+    let all = all.map(|(labels, encoded)| Series::new(&labels[0].1, encoded));
     let (mut all, mut rng) = (all.collect::<Vec<_>>(), StdRng::seed_from_u64(42));
     times_s.step_by(interval_s as usize).flat_map(move |time_s| {
         let mut requests = Vec::new();
@@ -47,11 +52,10 @@ pub fn requests(hosts: usize, times_s: Range<u64>, interval_s: u64, changing: us
                 if at % HOST_SERIES < changing {
                     series.value += f64::from(rng.random_range(if series.is_counter { 0..100 } else { -10..11 }));
                 }
-                // Hosts are scraped one after another, all through the interval.
-                let offset_ms = 1 + (at / HOST_SERIES) as u64 * (interval_s * 1000 - 1) / hosts as u64;
-                field(&mut body, 1, &with_sample(&series.labels, time_s * 1000 + offset_ms, series.value));
+                let time_ms = time_s * 1000 + offset_ms(at / HOST_SERIES, hosts, interval_s);
+                field(&mut body, 1, &with_sample(&series.labels, time_ms, series.value));
             }
-            requests.push(Bytes::from(snap::raw::Encoder::new().compress_vec(&body).expect("a request is small")));
+            requests.push(compressed(&body));
         }
         requests
     })
@@ -61,17 +65,35 @@ pub fn instance(host: usize) -> String {
     format!("host-{host}:9100")
 }
 
+/// Hosts are scraped one after another, all through the interval.
+pub fn offset_ms(host: usize, hosts: usize, interval_s: u64) -> u64 {
+    1 + host as u64 * (interval_s * 1000 - 1) / hosts as u64
+}
+
+pub fn compressed(body: &[u8]) -> Bytes {
+    Bytes::from(snap::raw::Encoder::new().compress_vec(body).expect("a request is small"))
+}
+
+/// The encoded labels of each series of a host. Making them is cheap, so millions of series need no memory.
+pub fn labels_of_host(host: usize) -> impl Iterator<Item = Vec<u8>> {
+    static TEMPLATES: LazyLock<[Vec<Template>; REGIONS]> = LazyLock::new(|| {
+        std::array::from_fn(|region| series_of_host().into_iter().map(|labels| template(region, labels)).collect())
+    });
+    let own = encoded_labels([("instance", instance(host).as_str())]);
+    TEMPLATES[host % REGIONS].iter().map(move |[before, after]| [&before[..], &own[..], &after[..]].concat())
+}
+
+fn template(region: usize, mut labels: Labels) -> Template {
+    labels.push(("job", "node".to_owned()));
+    labels.extend([("region", format!("region-{region}")), ("env", "production".to_owned())]);
+    labels.sort();
+    let (before, after) = labels.split_at(labels.partition_point(|(name, _)| *name < "instance"));
+    [before, after].map(|part| encoded_labels(part.iter().map(|(name, value)| (*name, value.as_str()))))
+}
+
 impl Series {
-    fn new(host: usize, mut labels: Labels) -> Series {
-        let is_counter = ["_total", "_bucket"].iter().any(|end| labels[0].1.ends_with(end));
-        labels.extend([("instance", instance(host)), ("job", "node".to_owned())]);
-        labels.extend([("region", format!("region-{}", host % 5)), ("env", "production".to_owned())]);
-        labels.sort();
-        Series {
-            labels: encoded_labels(labels.iter().map(|(name, value)| (*name, value.as_str()))),
-            is_counter,
-            value: 10_000.0,
-        }
+    fn new(metric: &str, labels: Vec<u8>) -> Series {
+        Series { labels, is_counter: ["_total", "_bucket"].iter().any(|end| metric.ends_with(end)), value: 10_000.0 }
     }
 }
 
