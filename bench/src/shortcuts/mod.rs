@@ -54,7 +54,8 @@ pub async fn run(args: &ShortcutsArgs) -> Result<()> {
     for (server, mode) in [(Server::Embedded, Mode::Embedded), (Server::Cluster, Mode::Processes(2))] {
         let pair = Pair::start([&binary, &binary], &args.place.scratch, mode, &[]).await?;
         let known = known_shortcuts(&pair).await?;
-        for name in known.iter().chain(&args.only) {
+        // A restore is no request that could be repeated. `bench size` times it.
+        for name in known.iter().filter(|name| *name != "restored_segments").chain(&args.only) {
             ensure!(all.iter().any(|workload| workload.shortcut == *name), "the shortcut {name} has no workload");
         }
         for sql in include_str!("tables.sql").replace("{rows}", &args.rows.to_string()).split(";\n") {
