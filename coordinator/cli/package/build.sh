@@ -8,9 +8,6 @@ umask 022
 base_suite=bookworm
 base_libc=2.36
 base_packages=ca-certificates,tzdata,postgresql-client,xz-utils,zstd
-# Debian publishes security fixes and new time zone rules here between its point releases.
-base_updates="deb http://deb.debian.org/debian $base_suite-updates main
-deb http://deb.debian.org/debian-security $base_suite-security main"
 # An older base is fetched again, so that images follow Debian's updates.
 base_age_days_max=30
 
@@ -182,7 +179,7 @@ END
 
 # Needs neither a daemon nor a registry.
 build_image() {
-    contents="$(echo "$base_packages $base_updates" | cksum | cut -d ' ' -f 1)"
+    contents="$(echo "$base_packages updates" | cksum | cut -d ' ' -f 1)"
     base="${SERIATIM_PACKAGE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/seriatim}/$base_suite-$(uname -m)-$contents.tar"
     if [ ! -f "$base" ] || [ -n "$(find "$base" -mtime "+$base_age_days_max")" ]; then
         fetch_base
@@ -209,7 +206,10 @@ fetch_base() {
         tail "$scratch/log" >&2
         fail "debootstrap failed"
     fi
-    echo "$base_updates" >>"$scratch/base/etc/apt/sources.list"
+    # Security fixes and new time zone rules appear between point releases, beside the archive that debootstrap has used.
+    sources="$scratch/base/etc/apt/sources.list"
+    read -r _ mirror _ <"$sources"
+    printf 'deb %s main\n' "$mirror $base_suite-updates" "$mirror-security $base_suite-security" >>"$sources"
     if ! DEBIAN_FRONTEND=noninteractive LC_ALL=C TMPDIR=/tmp chroot "$scratch/base" \
         sh -c 'apt-get update --error-on=any && apt-get dist-upgrade --yes --no-install-recommends' >"$scratch/log" 2>&1; then
         tail "$scratch/log" >&2
