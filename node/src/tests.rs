@@ -66,7 +66,7 @@ fn table() -> TableDef {
         ],
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
-            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
+            space: Some(SpaceDimension::new(ColumnId(2), 2)),
             ..Hypertable::new(1, ColumnId(1), TimeSlicing::new(7 * DAY_US).unwrap(), NAMES.map(NodeName::from).to_vec())
         }),
         ..TableDef::new(TableId(16384), "d", "public", "conditions", "postgres")

@@ -402,3 +402,10 @@ CREATE INDEX ON sightings USING gist (place);
 CREATE INDEX ON sightings USING hnsw (embedding vector_l2_ops);
 INSERT INTO sightings VALUES ('POINT(1 2 3)', 'POLYGON((0 0,5 0,0 5,0 0))', 'BOX(0 0,5 5)', '[3,4]');
 CREATE VIEW near_sightings AS SELECT embedding <-> '[0,0]' AS gap FROM sightings WHERE ST_DWithin(place::geography, region, 10);
+-- A space column that is younger than the first chunk.
+-- > SELECT meter, count(*), sum(litres) FROM water WHERE meter IN (1, 2) GROUP BY 1 ORDER BY 1
+CREATE TABLE water (time timestamptz, meter int, litres int);
+SELECT create_hypertable('water', 'time');
+INSERT INTO water SELECT '2024-01-01', n, n FROM generate_series(1, 9) n;
+SELECT add_dimension('water', by_hash('meter', 2));
+INSERT INTO water SELECT '2024-02-01', n, 10 * n FROM generate_series(1, 9) n;

@@ -17,7 +17,7 @@ pub fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         ],
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
-            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: nodes.len() as u16 }),
+            space: Some(SpaceDimension::new(ColumnId(2), nodes.len() as u16)),
             ..Hypertable::new(
                 1,
                 ColumnId(1),

@@ -389,7 +389,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     let by_time = Ordering { column: ColumnId(1), descending: true, nulls_first: true };
     let hypertable = table.hypertable.as_mut().unwrap();
     hypertable.compression = Some(Compression { segment_by: Vec::new(), order_by: vec![by_time] });
-    hypertable.space = Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 });
+    hypertable.space = Some(SpaceDimension::new(ColumnId(2), 2));
     assert_eq!(table.layout().sort, [ColumnId(2), ColumnId(1)]);
     table.hypertable.as_mut().unwrap().space = None;
     let columns = vec![ColumnId(1), ColumnId(3)];

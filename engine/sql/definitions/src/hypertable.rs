@@ -102,6 +102,11 @@ impl Hypertable {
         self.declared().find(|dimension| dimension.column == column).map(|dimension| dimension.partitioning)
     }
 
+    /// The space column, if it names the series.
+    pub(crate) fn sorted_space(&self) -> Option<ColumnId> {
+        self.space.as_ref().filter(|space| !space.is_late).map(|space| space.column)
+    }
+
     /// The columns that place a row: the space column first, then time.
     pub fn dimensions(&self) -> impl Iterator<Item = ColumnId> {
         self.space.as_ref().map(|space| space.column).into_iter().chain([self.time_column])
@@ -128,4 +133,13 @@ pub struct SpaceDimension {
     /// What users see; chunks of new slices are cut into this many groups of hash slots.
     #[serde(rename = "partitions")]
     pub hash_slices: u16,
+    /// It was added when the table had chunks. It then has no say in the sort order, because the nodes would rewrite them all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_late: bool,
+}
+
+impl SpaceDimension {
+    pub fn new(column: ColumnId, hash_slices: u16) -> SpaceDimension {
+        SpaceDimension { column, hash_slices, is_late: false }
+    }
 }

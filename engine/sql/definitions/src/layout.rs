@@ -21,11 +21,11 @@ impl TableDef {
             // Sorted by time alone, the rows of one device would be everywhere.
             Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
             None if self.holds_partials() => {
-                let space = hypertable.space.as_ref().map(|space| space.column);
+                let space = hypertable.sorted_space();
                 let others = self.grouping_columns().filter(|id| Some(*id) != space && self.is_found_by_order(*id));
                 space.into_iter().chain(others).chain([hypertable.time_column]).collect()
             }
-            None if hypertable.space.is_some() => hypertable.dimensions().collect(),
+            None if hypertable.sorted_space().is_some() => hypertable.dimensions().collect(),
             None => {
                 let series = self.series(hypertable).filter(|id| self.is_found_by_order(*id));
                 series.chain([hypertable.time_column]).collect()
@@ -63,7 +63,7 @@ impl TableDef {
     /// The columns that tell series apart: the space column, else those of the first unique key beside the time, else those of an
     /// index. A key of generated ids comes last, because each of its values has one row.
     fn series(&self, hypertable: &Hypertable) -> impl Iterator<Item = ColumnId> {
-        let (time, space) = (hypertable.time_column, hypertable.space.as_ref().map(|space| vec![space.column]));
+        let (time, space) = (hypertable.time_column, hypertable.sorted_space().map(|column| vec![column]));
         let mut keys = self.keys.iter().filter(|key| key.is_over_columns()).map(|key| &key.columns);
         let is_given = |id: &ColumnId| *id != time && !self.has_generated_ids(*id);
         let columns = space

@@ -30,7 +30,7 @@ pub(super) fn partials_table(
         let key = columns[Layout::FIRST_KEY..layout.first_state()]
             .iter()
             .find(|key| (&key.name, &key.ty) == (&own.name, &own.ty))?;
-        Some(SpaceDimension { column: key.id, hash_slices: space.hash_slices })
+        Some(SpaceDimension::new(key.id, space.hash_slices))
     });
     let mut table = former.cloned().unwrap_or_else(|| {
         let id = session.cluster().new_hypertable_id();

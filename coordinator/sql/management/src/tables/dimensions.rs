@@ -101,7 +101,7 @@ pub(crate) fn space_dimension(
     if usize::from(hash_slices) < nodes {
         warn_few_hash_slices(host, name);
     }
-    Ok(SpaceDimension { column, hash_slices })
+    Ok(SpaceDimension::new(column, hash_slices))
 }
 
 fn checked_hash_slices(hash_slices: i64) -> Result<u16> {
@@ -154,7 +154,7 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
     let partitioning = match hash_slices {
         Some(_) if hypertable.space.is_none() => {
             let space = space_dimension(host, &table, &column.name, hash_slices, hypertable.data_nodes.len())?;
-            return place_by(host, &table, Hypertable { space: Some(space), ..hypertable }).map(|()| vec![row]);
+            return place_by(host, &table, hypertable, space).map(|()| vec![row]);
         }
         Some(count) => DimensionKind::Hash(checked_hash_slices(count)?),
         None => {
@@ -175,10 +175,11 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
 }
 
 /// The previous release gives a space column only to a table without chunks. Until the upgrade is finalized, the rows are placed again.
-fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Result<()> {
-    let compressed = hypertable.compression.is_some();
-    let change = CatalogChange::MakeHypertable { table: table.id, hypertable };
-    if host.catalog().chunks_fit_any_space(table.id) {
+fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable, space: SpaceDimension) -> Result<()> {
+    let (compressed, keeps_chunks) = (hypertable.compression.is_some(), host.catalog().chunks_fit_any_space(table.id));
+    let space = Some(SpaceDimension { is_late: keeps_chunks && !host.is_empty(table), ..space });
+    let change = CatalogChange::MakeHypertable { table: table.id, hypertable: Hypertable { space, ..hypertable } };
+    if keeps_chunks {
         return host.change(change);
     }
     let session = &mut *host.session;

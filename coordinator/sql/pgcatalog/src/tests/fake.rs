@@ -64,7 +64,7 @@ impl SystemCatalog for Tutorial {
             ],
         );
         conditions.hypertable = Some(Hypertable {
-            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: 2 }),
+            space: Some(SpaceDimension::new(ColumnId(2), 2)),
             ..Hypertable::new(
                 1,
                 ColumnId(1),

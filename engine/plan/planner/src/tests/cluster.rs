@@ -235,7 +235,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         columns,
         next_column: ColumnId(5),
         hypertable: Some(Hypertable {
-            space: Some(SpaceDimension { column: ColumnId(2), hash_slices: nodes.len() as u16 }),
+            space: Some(SpaceDimension::new(ColumnId(2), nodes.len() as u16)),
             ..Hypertable::new(
                 id,
                 ColumnId(1),
