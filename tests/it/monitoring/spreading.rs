@@ -1,7 +1,7 @@
-//! A hypertable gets its space column late, with the statement that `seriatim status` prints.
+//! A hypertable gets its space column late, with the statement that `seriatim status` or `seriatim import` prints.
 
 use super::client;
-use crate::cluster::{Cluster, Session, Shape};
+use crate::cluster::{Cluster, Session, Shape, scratch_dir};
 use crate::replicas::until;
 
 const DAILY: &str = "SELECT time_bucket('1 day', time) AS day, device, sum(v) FROM @ GROUP BY 1, 2";
@@ -71,4 +71,23 @@ async fn the_advised_statement_splits_new_chunks_and_leaves_the_old() {
     session.run("CALL refresh_continuous_aggregate('daily', NULL, NULL)").await;
     let expected = session.rows(&(DAILY.replace('@', "twin") + " ORDER BY 1, 2")).await;
     assert_eq!(session.rows("SELECT * FROM daily ORDER BY 1, 2").await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_import_advises_a_space_column_that_keeps_the_sort_order() {
+    let (cluster, dir) = (Cluster::start(Shape::Processes).await, scratch_dir());
+    let (address, file) = (cluster.sql_addr().to_string(), dir.path().join("m.csv"));
+    std::fs::write(&file, "time,site,sensor,v\n2024-01-01T00:00Z,1,1,5\n2024-01-01T00:00Z,1,2,6\n").unwrap();
+    let said = |arguments: &[&str]| {
+        let output = client(&[arguments, &["--sql-addr", &address]].concat());
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let report = said(&["import", file.to_str().unwrap(), "--table", "m", "--create", "--key", "time,site,sensor"]);
+    let statement = "SELECT add_dimension('public.m', by_hash('site', 2));";
+    assert!(report.contains(statement), "{report}");
+
+    // Another order would make the nodes rewrite every old chunk.
+    cluster.connect().await.run(statement).await;
+    let notice = said(&["sql", "-c", "SELECT add_reorder_policy('m', 'any')"]);
+    assert!(notice.contains("by (site, sensor, time)"), "{notice}");
 }

@@ -5,6 +5,7 @@
 //! 2. A `job` asks the `notes` what was loaded of it before, and looks at the `target` as the role sees it.
 //! 3. `duplicates` compares the input with the stored rows of its `extent`, as the `options` say.
 //! 4. `write` adds and replaces rows, a part at a time.
+//! 5. `spreading` suggests a space column for a new table.
 //!
 //! All of that needs only a `connection`. `load` runs it for the command, and `upload` for the console. `database` copies another
 //! server's database instead, and `points` the history of an InfluxDB or a Prometheus.
@@ -21,6 +22,7 @@ mod load;
 mod notes;
 mod options;
 mod points;
+mod spreading;
 mod table;
 mod target;
 mod type_change;
@@ -158,6 +160,9 @@ pub async fn run(mut args: Import) -> anyhow::Result<()> {
     {
         say(&format!("the new table could not be removed: {}\n", server_error(&error)));
     }
+    if loaded.is_ok() && is_new {
+        spreading::suggest(connection, Some(&table)).await;
+    }
     loaded
 }
 
@@ -248,6 +253,11 @@ fn show(plan: &Plan, count: usize) -> anyhow::Result<()> {
     }
     say(&(lines.join("\n") + "\n"));
     Ok(())
+}
+
+/// Names are the source's text, and mean nothing to a terminal.
+fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 /// A reader that has gone, as `head` does, is no error.

@@ -23,7 +23,7 @@ mod target;
 mod writes;
 
 use super::connection::texts;
-use super::{Import, say};
+use super::{Import, printable, say, spreading};
 use aggregates::Aggregate;
 use anyhow::bail;
 use catalogs::{Catalogs, Scope};
@@ -40,17 +40,8 @@ const PAUSED_JOBS: &str = "SELECT job_id::text, CASE WHEN hypertable_name IS NUL
         ELSE pg_catalog.replace(proc_name::text, 'policy_', '') || ' of ' || hypertable_name::text END, pg_catalog.current_database()::text \
     FROM timescaledb_information.jobs j WHERE NOT scheduled ORDER BY j.job_id";
 
-const SUGGESTED_DIMENSIONS: &str = "SELECT coalesce(seriatim.suggest_dimension(\
-        pg_catalog.format('%I.%I', hypertable_schema, hypertable_name)::pg_catalog.regclass), '') \
-    FROM timescaledb_information.hypertables WHERE num_dimensions = 1 ORDER BY hypertable_schema, hypertable_name";
-
 pub fn is_address(text: &str) -> bool {
     ["postgres://", "postgresql://"].iter().any(|scheme| text.starts_with(scheme))
-}
-
-/// Names are the source's text, and mean nothing to a terminal.
-fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 /// Names in a form that is the same on both sides. Each quotes its own keywords, and writes `public` where its own built-in objects hide one.
@@ -195,12 +186,7 @@ async fn complete(
             "job {id} ({job}) is paused; alter_job({id}, scheduled => true) in database {database} resumes it\n"
         ));
     }
-    // A server of the previous release makes no suggestions.
-    for [statement] in texts::<1>(&mut &target.client, SUGGESTED_DIMENSIONS).await.unwrap_or_default() {
-        if !statement.is_empty() {
-            say(&format!("to spread new rows over all data nodes: {}\n", printable(&statement)));
-        }
-    }
+    spreading::suggest(&mut &target.client, None).await;
     contents::check_views(source, target, &mut omissions).await?;
     catalogs.compare(target, Scope::Everything, &mut omissions).await?;
     omissions.outcome()
