@@ -52,6 +52,7 @@ mod injected;
 mod interleavings;
 mod jobs;
 mod killpoints;
+mod late_space;
 mod lifecycle;
 mod limits;
 mod loading;

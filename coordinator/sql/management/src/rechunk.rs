@@ -87,7 +87,8 @@ impl Rechunking {
         let views = finished::lock_over(session, table.id).await?;
         let catalog = session.catalog().await;
         let are_there = old.iter().all(|chunk| catalog.chunks(table.id).contains(chunk));
-        let current = catalog.table_by_id(table.id).filter(|_| are_there);
+        let lacks_space = |table: &&Arc<TableDef>| table.hypertable.iter().all(|own| own.space.is_none());
+        let current = catalog.table_by_id(table.id).filter(|table| are_there && lacks_space(table));
         let table = current.ok_or_else(|| gateway::redefined(&table.name))?;
         let present = old.iter().filter_map(|chunk| catalog.chunk_by_id(chunk.id));
         check_untiered(&catalog, present, if old.len() > 1 { "merge the chunks" } else { "split the chunk" })?;

@@ -25,9 +25,10 @@ pub(crate) struct Gaps {
 }
 
 impl Gaps {
-    /// The times at which chunks with exactly these slots are missing.
+    /// The times at which a chunk is missing that had all these slots. It had more if it is older than the table's hash slices.
     pub fn times(&self, slots: SlotSet) -> TimeRanges {
-        self.slices.iter().find(|(own, _)| *own == slots).map(|(_, times)| times.clone()).unwrap_or_default()
+        let wider = self.slices.iter().filter(|(own, _)| *own == slots || slots.iter().all(|slot| own.contains(slot)));
+        wider.fold(TimeRanges::default(), |all, (_, times)| all.union(times))
     }
 
     pub fn covers(&self, chunk: &ChunkDef) -> bool {
@@ -54,8 +55,8 @@ impl Gaps {
             self.late.insert(chunk.id, (chunk.slots, chunk.time));
             return;
         }
-        let times = self.times(chunk.slots).union(&chunk.time.into());
-        self.slices.retain(|(slots, _)| *slots != chunk.slots);
+        let own = self.slices.iter().position(|(slots, _)| *slots == chunk.slots);
+        let times = own.map(|at| self.slices.remove(at).1).unwrap_or_default().union(&chunk.time.into());
         if self.slices.len() == HASH_SLICES_MAX {
             self.slices.remove(0);
         }

@@ -7,8 +7,9 @@ use arrow::compute::cast;
 use arrow::error::ArrowError;
 use catalog::{CatalogChange, CatalogState, ChunkMove, Numbers, Restored, Selection, errors};
 use definitions::{ChunkDef, TableDef};
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SlotSet, SqlState, TableId, TimeRanges};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// What a client sends to begin one.
@@ -99,7 +100,12 @@ impl Transaction {
 
     fn add_chunk_like(&mut self, table: &TableDef, former: &ChunkDef, keeps_tier: bool) -> Result<()> {
         let (time, slot) = (former.time.start(), former.slots.iter().next().unwrap_or_default());
-        let placed = self.private_chunk(table, (time, slot), former.created_us)?;
+        // Chunks that are older than the space column go round the nodes, as they did without it.
+        let mut placed_as = Cow::Borrowed(table);
+        if former.slots == SlotSet::ALL && table.hypertable.as_ref().is_some_and(|own| own.space.is_some()) {
+            placed_as.to_mut().hypertable.iter_mut().for_each(|own| own.space = None);
+        }
+        let placed = self.private_chunk(&placed_as, (time, slot), former.created_us)?;
         let chunk = ChunkDef { id: placed.id, table: table.id, tier: None, ..former.with(placed.replicas.clone()) };
         let queued = (keeps_tier && former.wants_tier()).then(|| ChunkMove::Queue.of(&chunk));
         self.change(CatalogChange::AddChunk(Arc::new(chunk)))?;

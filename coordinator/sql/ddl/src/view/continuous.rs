@@ -199,11 +199,9 @@ impl Former {
             return put(session, aggregate, table).await;
         }
         if !former.has_states() {
-            // The columns of partials that it once had stay, and its chunks may be placed by one of them.
-            let space = self.partials.table.hypertable.as_ref().and_then(|own| own.space.clone());
-            table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
+            // The columns of partials that it once had stay, because its chunks may be placed by one of them.
             table.columns.clone_from(&self.partials.table.columns);
-            return put(session, aggregate, table).await;
+            return put(session, aggregate, self.placed_as_before(table)).await;
         }
         let (kept, imported) = self.partials.table.columns.split_at(self.layout.columns.len());
         table = with_imported_columns(table, imported.iter().cloned());
@@ -218,7 +216,7 @@ impl Former {
         }
         if layout.stores_as(&self.layout) {
             table.columns.clone_from(&self.partials.table.columns);
-            return put(session, aggregate, table).await;
+            return put(session, aggregate, self.placed_as_before(table)).await;
         }
         if columns.iter().flatten().any(Option::is_none) && !coverage.archived.is_empty() {
             session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
@@ -230,7 +228,7 @@ impl Former {
         {
             table.columns[..kept.len()].iter_mut().zip(kept).for_each(|(own, former)| own.ty.clone_from(&former.ty));
             aggregate.coverage.refreshed = CommitSeq::ZERO;
-            return put(session, aggregate, table).await;
+            return put(session, aggregate, self.placed_as_before(table)).await;
         }
         let kept_from = coverage.kept_from.and_then(|_| first_bucket(layout, coverage));
         let (refreshed, stale) = (CommitSeq::ZERO, TimeRanges::default());
@@ -248,6 +246,13 @@ impl Former {
             Partials::write(session, &table, copied).await?;
         }
         Ok(())
+    }
+
+    /// Chunks that stay need the space column that has placed their rows. The source may have got another one since.
+    fn placed_as_before(&self, mut table: TableDef) -> TableDef {
+        let space = self.partials.table.hypertable.as_ref().and_then(|own| own.space.clone());
+        table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
+        table
     }
 }
 
