@@ -1,5 +1,6 @@
 //! The series of `bench metrics`, on more hosts. A period is one scrape of all of them, and a chunk ends after half of the scrapes.
 
+use super::trial::{POLL, WAIT_TIMEOUT};
 use super::workload::{Workload, Writer, cell};
 use crate::answers::Row;
 use crate::application::data::{END_S, mix};
@@ -10,6 +11,7 @@ use anyhow::Result;
 use rand::Rng;
 use rand::rngs::StdRng;
 use std::ops::Range;
+use std::time::Instant;
 use tokio_postgres::Client;
 
 const INTERVAL_S: u64 = 60;
@@ -26,6 +28,7 @@ const MINUTELY: &str = "CREATE MATERIALIZED VIEW minutely WITH (timescaledb.cont
      SELECT time_bucket('1 minute', time) AS bucket, metric, sum(value) AS total FROM prometheus GROUP BY 1, 2";
 
 const ONE_HOST: &str = "five series of a host";
+const ONE_PANEL: &str = "the same, always of one metric";
 const WHOLE_HOST: &str = "the sum of a host's latest samples";
 const ALL_HOSTS: &str = "the sum of a metric of all hosts";
 const AGGREGATED: &str = "a metric in an aggregate by minute";
@@ -48,7 +51,7 @@ impl Workload for Samples {
     const BATCH_ROWS: u64 = REQUEST_SAMPLES as u64;
     const TOTALS: &'static str = "count(*), sum(value)";
     const AGGREGATE: (&'static str, &'static str) = ("minutely", MINUTELY);
-    const FIXED_QUERIES: &'static [&'static str] = &[ONE_HOST];
+    const FIXED_QUERIES: &'static [&'static str] = &[ONE_HOST, ONE_PANEL];
     const OTHER_QUERIES: &'static [&'static str] = &[WHOLE_HOST, ALL_HOSTS];
     const AGGREGATE_QUERIES: &'static [&'static str] = &[AGGREGATED];
 
@@ -92,7 +95,17 @@ impl Workload for Samples {
                 field(&mut body, 1, &with_sample(&labels, time_ms, sample(series, period) as f64));
             }
         }
-        writer.http.remote_write(compressed(&body)).await
+        // As an agent does, it repeats a request that a busy server has refused.
+        let (body, started) = (compressed(&body), Instant::now());
+        loop {
+            match writer.http.remote_write(body.clone()).await {
+                Err(error) if error.to_string().starts_with("503") && started.elapsed() < WAIT_TIMEOUT => {
+                    println!("  a request is sent again: {error}");
+                    tokio::time::sleep(POLL).await;
+                }
+                outcome => return outcome,
+            }
+        }
     }
 
     fn seal(self, period: u64) -> Option<String> {
@@ -108,14 +121,15 @@ impl Workload for Samples {
     }
 
     fn question(self, name: &str, periods: Range<u64>, rng: &mut StdRng) -> (String, Vec<Row>) {
-        let (host, number): (u64, u64) = (rng.random_range(0..self.hosts), rng.random_range(METRICS));
+        let host = rng.random_range(0..self.hosts);
+        let number = if name == ONE_PANEL { METRICS.start } else { rng.random_range(METRICS) };
         let (metric, matcher) =
             (format!("node_other_{number}_total"), format!("{{instance=\"{}\"}}", instance(host as usize)));
         let (end, window_s) = (self.start(periods.end), (periods.end - periods.start) * INTERVAL_S);
         let promql = |columns: &str, query: String| format!("SELECT {columns} FROM promql('{query}', {end})");
         let of_metric = |host: u64| (0..KINDS).map(move |kind| host * HOST_ROWS + number * KINDS + kind);
         match name {
-            ONE_HOST => {
+            ONE_HOST | ONE_PANEL => {
                 let row = |series: u64| vec![Some(format!("kind-{}", series % KINDS)), sum([series], periods.clone())];
                 let query = format!("sum_over_time({metric}{matcher}[{window_s}s])");
                 (promql("labels ->> 'kind', value", query), of_metric(host).map(row).collect())
