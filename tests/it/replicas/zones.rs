@@ -41,6 +41,10 @@ async fn chunks_move_apart_when_zones_become_known_and_status_names_what_cannot(
     start(&mut machines, 0);
     let session = until_apart(&machines, 0).await;
     assert_eq!(session.lines("SELECT count(*), sum(v) FROM t").await, ["100|5050"]);
+    let on_first = "SELECT chunk_name FROM seriatim_information.replicas WHERE node_name = 'dn1' LIMIT 1";
+    let chunk = session.value(on_first).await;
+    let closer = format!("CALL timescaledb_experimental.move_chunk('_timescaledb_internal.{chunk}', 'dn3', 'dn2')");
+    assert_eq!(session.code(&closer).await, "55000");
     let mut status = binary();
     status.env("PGPASSWORD", Machines::PASSWORD);
     status.args(["status", "-U", "postgres", "--sql-addr", &machines.sql_addr(0).to_string()]);

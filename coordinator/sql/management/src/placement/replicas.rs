@@ -126,8 +126,15 @@ pub fn copy(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         return Err(Error::new(SqlState::DATA_NODE_NOT_ATTACHED, message)
             .hint("A node that is being drained counts as detached."));
     }
+    let (catalog, instead_of) = (host.catalog(), (function == "move_chunk").then_some(old.id));
+    let others = || chunk.replicas.iter().map(|replica| &replica.node).filter(|node| **node != from);
+    let crowding = |node| catalog.servers().crowding(node, others());
+    if instead_of.is_some() && crowding(&to) > crowding(&from) {
+        return Err(wrong_state(format!("chunk \"{name}\" already has a replica in the zone of data node \"{to}\""))
+            .hint("Choose a node in another zone, or move that replica first."));
+    }
     let cluster = Arc::clone(host.session.cluster());
-    let (id, instead_of) = (cluster.new_replica_id(), (function == "move_chunk").then_some(old.id));
+    let id = cluster.new_replica_id();
     wait(cluster.change(vec![ReplicaChange::Add { node: to, instead_of }.of(&chunk, id)]))?;
     host.afterwards.goals.push(ReplicaGoal::Arrived(ChunkKey::of(&chunk), id));
     Ok(vec![void()])

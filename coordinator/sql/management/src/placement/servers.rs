@@ -28,7 +28,11 @@ pub fn set_voters(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let given = args.argument("servers").into_iter().flat_map(|array| array.value.elements().iter());
     let mut numbers = given.map(|value| number(value.as_int())).collect::<Result<Vec<_>>>()?;
     numbers.sort_unstable();
-    if host.catalog().servers().chosen() != numbers {
+    let catalog = host.catalog();
+    // A choice that has given way to zones so far is a new one too.
+    let gives_way =
+        !catalog.servers().choice_overrides_zones() && catalog.servers().all().any(|one| one.zone.is_some());
+    if gives_way || catalog.servers().chosen() != numbers {
         let status = wait(host.session.cluster().status(None))?;
         if let Some(down) = status.members.iter().find(|one| !one.up && !one.is_voter && numbers.contains(&one.member))
         {

@@ -111,7 +111,7 @@ impl Coordinator {
         announcement: Announcement,
     ) -> Result<u64> {
         let (catalog, members) = self.driver.look(|machine| (Arc::clone(&machine.catalog), machine.members.clone()));
-        let Announcement { address, has_data, .. } = announcement;
+        let Announcement { address, has_data, zone, .. } = announcement;
         if let Some(same) = catalog.servers().all().find(|other| members.get(&other.number) == Some(&incarnation))
             && !Bug::ServerJoinsTwice.is_on()
         {
@@ -128,7 +128,8 @@ impl Coordinator {
         let number = catalog.free_server_number()?;
         tracing::info!(server = number, address, "a server joins");
         let nodes = has_data.then(|| node_of_member(number)).into_iter().collect();
-        let server = ServerDef { number, address, nodes, joined_us: Some(self.clock.now_us()), ..ServerDef::default() };
+        let (joined_us, zone) = (Some(self.clock.now_us()), zone.filter(|_| catalog.stores_zones()));
+        let server = ServerDef { number, address, nodes, joined_us, zone, ..ServerDef::default() };
         sequencer.change(vec![CatalogChange::Server(ServerChange::Add(server, incarnation))]).await?;
         Ok(number)
     }

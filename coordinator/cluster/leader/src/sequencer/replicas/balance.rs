@@ -80,6 +80,16 @@ impl Situation<'_> {
         {
             return Some(ReplicaChange::Damaged.of(chunk, damaged.id));
         }
+        // A zone has come back while its replica was being replaced in another, where that would be the second.
+        let is_needless = |new: &&Replica| {
+            let old = new.instead_of.and_then(|old| chunk.replica(old)).filter(is_settled);
+            old.is_some_and(|old| {
+                !self.must_go(old) && self.crowding(chunk, new, &new.node) > self.crowding(chunk, new, &old.node)
+            })
+        };
+        if let Some(new) = replicas().filter(is_needless).find(|new| !is_second_copy(chunk, new.id)) {
+            return Some(ReplicaChange::Remove.of(chunk, new.id));
+        }
         let mut moved = replicas().filter(is_settled).filter_map(|replica| replica.instead_of);
         if let Some(moved) = moved.find(|old| !is_second_copy(chunk, *old)) {
             return Some(ReplicaChange::Replaced.of(chunk, moved));
@@ -147,6 +157,7 @@ mod tests {
     use catalog::{ServerChange, ServerDef, node_of_member};
     use std::cell::Cell;
     use std::collections::BTreeMap;
+    use std::sync::Arc;
 
     /// The servers that will have each chunk after one round. Three chunks in turn begin on 23, 13 and 12.
     fn places(
@@ -188,6 +199,21 @@ mod tests {
     #[test]
     fn a_replacement_avoids_the_zone_of_the_replica_that_stays() {
         assert_eq!(places("abba", 3, &["dn1"], |now| now.repairs()), ["24", "34", "24"]);
+    }
+
+    #[test]
+    fn a_replacement_in_the_same_zone_is_given_up_when_the_other_zone_is_back() {
+        let replace_and_repair = |now: &Situation<'_>| {
+            let mut catalog = Arc::clone(&now.inventory.catalog);
+            let chunk = Arc::clone(catalog.all_chunks().next().unwrap());
+            let mut changes = vec![now.add(&chunk, &"dn4".into(), Some(chunk.replicas[1].id))];
+            commit(&mut catalog, &changes);
+            changes
+                .extend(Situation { inventory: &Inventory::new(&catalog, BTreeSet::new()), ..now.clone() }.repairs());
+            changes
+        };
+        assert_eq!(places("caba", 1, &[], replace_and_repair), ["23"]);
+        assert_eq!(places("cabb", 1, &[], replace_and_repair), ["24"]);
     }
 
     #[test]
