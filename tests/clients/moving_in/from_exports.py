@@ -42,6 +42,8 @@ class FromExports(unittest.TestCase):
         self.assertIn("30 values read, 30 stored", self.db.run(path, "--points"))
         self.assertIn("\n0 values read", self.db.run(path, "--points"))
         self.db.sql("DROP TABLE mem")
+        # An agent creates the table again.
+        self.db.write(f"mem,host=a f=0.1 {times[0]}")
         self.db.run(path, "--points")
         for table in ["cpu", "mem"]:
             self.assertEqual(self.db.contents(table), agents.contents(table))
@@ -52,6 +54,12 @@ class FromExports(unittest.TestCase):
         self.assertIn("--from-database", self.db.run(path, "--points", code=1))
         self.db.run(path, "--points", "--from-database=home")
         self.assertEqual(self.db.sql("SELECT a.v, b.v FROM public.m a, kwh.m b"), [(1500, 1.5)])
+
+    def test_a_policy_and_a_flag_that_would_have_no_effect_are_refused(self) -> None:
+        path = export(section("home", "autogen", HOSTS) + section("home", "information_schema", HOSTS))
+        for flag, part in [("--again", "system schema"), ("--default-policy=typo", "no policy"), ("--skip=v", "apply")]:
+            self.assertIn(part, self.db.run(path, "--points", flag, code=1))
+        self.assertEqual(self.db.sql("SELECT to_regclass('m')"), [(None,)])
 
     def test_every_run_names_what_it_leaves_out(self) -> None:
         path = export(f"m v=1 {ns(0)}\nm v=oops {ns(1)}\nm v=2\nm,_nanos=x v=3,w=4 {ns(2)}\nm v=5 {ns(3)}\n")

@@ -2,9 +2,10 @@
 
 import os
 import random
+import subprocess
 import unittest
 
-from harness import WEEK_S, Answer, Database, Request, Seriatim, main, ns, proxy
+from harness import BINARY, WEEK_S, Answer, Database, Request, Seriatim, finish, main, ns, proxy
 from sources import Influx
 
 WEEKS = "".join(f"m v={week} {ns(week * WEEK_S)}\n" for week in range(3))
@@ -58,6 +59,23 @@ class FromInflux(unittest.TestCase):
         self.assertIn("4 values read, 4 stored", self.db.run(self.url))
         rows = self.db.sql("SELECT v, v_text, v_boolean FROM m ORDER BY time")
         self.assertEqual(rows, [(1, None, None), (2.5, None, None), (None, "off", None), (None, None, True)])
+
+    def test_a_field_that_was_once_a_tag_goes_where_the_agents_write_it(self) -> None:
+        recent = f'm code=200i,state="on" {ns(WEEK_S)}'
+        self.write(f"m,code=404,state=off ms=1 {ns(0)}\n{recent}")
+        later, agents = Database(self.server), Database(self.server)
+        later.run(self.url, "--since=2024-01-08")
+        agents.write(recent)
+        self.assertEqual(later.contents("m"), agents.contents("m"))
+
+        self.db.write(f'm code=201i,state="up" {ns(WEEK_S + 1)}')
+        self.assertIn("goes to code_tag", self.db.run(self.url))
+        rows = self.db.sql("SELECT code_tag, code, state FROM m ORDER BY time")
+        self.assertEqual(rows, [("404", None, "off"), (None, 200, "on"), (None, 201, "up")])
+        # In a new table, the tag keeps its name.
+        fresh = Database(self.server)
+        self.assertIn("goes to code_field", fresh.run(self.url))
+        self.assertEqual(fresh.sql("SELECT code, code_field FROM m ORDER BY time"), [("404", None), (None, 200)])
 
     def test_an_integer_is_never_rounded(self) -> None:
         self.write(f"m v=9007199254740993i {ns(0)}")
@@ -141,6 +159,8 @@ class FromInflux(unittest.TestCase):
         self.assertIn("3 values read, 3 stored", self.db.run(url, "--again"))
         self.assertEqual(self.db.sql("SELECT v FROM m ORDER BY v"), [(0,), (1,), (2,)])
         self.db.sql("DROP TABLE m")
+        # An agent creates the table again.
+        self.db.write(f"m v=0 {ns(0)}")
         self.assertIn("3 values read, 3 stored", self.db.run(url))
 
     def test_a_span_of_time_does_not_hide_the_rest_from_a_later_run(self) -> None:
@@ -178,6 +198,8 @@ class FromInflux(unittest.TestCase):
             "x" + self.url,
         ]:
             self.db.run(url, code=1)
+        mistyped = [BINARY, "import", f"influxdb:/boss:secret@{place}", "--dry-run"]
+        finish(subprocess.Popen(mistyped, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True), code=1)
         views = [
             self.db.sql(f"TABLE {name}") for name in ["seriatim_imports", "pg_stat_activity", "pg_stat_statements"]
         ]

@@ -7,7 +7,7 @@ use crate::time::{Form, Order, Start, Zone};
 use anyhow::{Context, bail};
 use encoding_rs::Encoding;
 
-#[derive(Debug, Clone, Default, clap::Args)]
+#[derive(Debug, Clone, Default, PartialEq, clap::Args)]
 pub struct ReadOptions {
     /// Between fields: one character, `tab` or `spaces` [default: detected]
     #[arg(long, value_name = "CHARACTER", value_parser = separator)]

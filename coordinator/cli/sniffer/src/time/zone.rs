@@ -18,7 +18,7 @@ const ASSUMED: &str = "which is assumed; --time-zone names another";
 
 const AREAS: &str = "Africa America Antarctica Asia Atlantic Australia Canada Etc Europe Indian Pacific US";
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Zone {
     pub name: String,
     pub rules: TimeZone,

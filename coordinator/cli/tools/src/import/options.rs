@@ -12,7 +12,7 @@ pub struct LoadOptions {
 
     /// What to do with rows whose key the table has already [default: skip equal rows, and stop in doubt]
     #[arg(long, value_name = "ACTION")]
-    duplicates: Option<Action>,
+    pub duplicates: Option<Action>,
 
     /// Loads a file although it was loaded before
     #[arg(long)]

@@ -51,6 +51,7 @@ struct Found {
 struct Pass {
     digest: Xxh3,
     unread: Tally,
+    policies: BTreeSet<String>,
 }
 
 pub async fn run(args: &Import) -> anyhow::Result<()> {
@@ -61,7 +62,13 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         list_left_out(&first.unread);
     }
     survey.check(args)?;
-    let (mut placements, mut first_missing) = (BTreeMap::<_, BTreeMap<_, _>>::new(), i64::MAX);
+    ensure!(
+        args.points.default_policy.as_ref().is_none_or(|chosen| first.policies.contains(chosen)),
+        "--default-policy names no policy of the export"
+    );
+    let source = format!("{:032x} {}", first.digest.digest128(), args.read.unit_ns()?.unwrap_or(1));
+    // The tables that no earlier run has written to, with the positions of their first points.
+    let (mut placements, mut unwritten) = (BTreeMap::<_, BTreeMap<_, _>>::new(), Vec::new());
     for (policy, measurements) in &survey.measurements {
         let is_default = policy.is_empty() || policy == args.points.default_policy.as_deref().unwrap_or("autogen");
         let schema = target.schema_of(policy, is_default).await?;
@@ -69,9 +76,8 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
             let table = Table { schema: schema.clone(), name: name.clone() };
             say(&format!("{}: {values_count} values, from {} to {}", table.sql(), shown(*first_ns), shown(*last_ns)));
             let columns = target.check(&table, *first_ns).await?;
-            if columns.is_empty() {
-                first_missing = first_missing.min(*position);
-            }
+            let own = target.mark(&source, &table.sql(), Some(&table)).await?;
+            unwritten.extend((own.earlier == 0).then_some((*position, own)));
             placements
                 .entry(policy.as_str())
                 .or_default()
@@ -79,11 +85,10 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         }
     }
     let Some(mut sender) = sender else { return Ok(()) };
-    let name = format!("{:032x} {}", first.digest.digest128(), args.read.unit_ns()?.unwrap_or(1));
-    let (mut mark, mut report, mut position) = (target.mark(&name, "points", true).await?, Report::new()?, 0);
-    if mark.position > first_missing {
-        // A table that an earlier run has filled is gone.
-        mark = target.mark(&name, "points", false).await?;
+    let (mut mark, mut report, mut position) = (target.mark(&source, "points", None).await?, Report::new()?, 0);
+    if unwritten.iter().any(|(first, _)| *first < mark.position) {
+        // A table that an earlier run has filled was dropped.
+        target.forget(&mut mark).await?;
     }
     (report.earlier, report.tally) = (mark.earlier, first.unread);
     let start = mark.position.max(0);
@@ -96,6 +101,9 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
             sender.push_line(&placement.route, line).await?;
             if position % STEP_POINTS == 0 || position == survey.points_count {
                 let tally = sender.finish().await?;
+                for (_, mut own) in unwritten.extract_if(.., |(first, _)| *first < position).collect::<Vec<_>>() {
+                    target.note(&mut own, Some(position), &tally).await?;
+                }
                 target.note(&mut mark, Some(position), &tally).await?;
                 report.advance(tally, (position - start) as f64 / (survey.points_count - start) as f64);
             }
@@ -219,6 +227,8 @@ impl Pass {
             let fault = match Lines::new(&text, Some(unit_ns), NO_TIME).read(&mut line) {
                 None => {
                     section.read_comment(&text);
+                    ensure!(self.policies.len() < KEYS_MAX, "there are more than {KEYS_MAX} retention policies");
+                    self.policies.insert(section.policy.clone());
                     None
                 }
                 Some(Err(OPEN_STRING)) if parses_count < PARSES_MAX => continue,

@@ -1,5 +1,6 @@
 //! In InfluxDB, a field can have another type in each shard, but a column has one. The type of an existing column stays, because the
 //! agents write that. Integers join floats, and any other value goes to a column with its type as a suffix.
+//! A name can also be both a tag and a field, and then one of them gets a suffix.
 
 use super::report::say;
 use super::sender::Route;
@@ -30,8 +31,10 @@ pub struct Placement {
     pub route: Route,
     /// The type of the column of each field that has values of another.
     conflicts: BTreeMap<String, Kind>,
-    /// The fields that are named like a tag. The server would rename them only in the lines that have the tag.
+    /// The fields whose name a tag or the key has taken. The server would reject them in the lines that lack the tag.
     shadowed: BTreeSet<String>,
+    /// The tags whose name is that of a column for numbers or booleans, which the agents fill with a field.
+    displaced: BTreeSet<String>,
 }
 
 impl Kind {
@@ -68,24 +71,33 @@ impl Placement {
     /// # Errors
     /// If a name that it needs is taken.
     pub fn new(table: &Table, keys: &Keys, columns: &[[String; 2]]) -> anyhow::Result<Placement> {
-        let shadowed: BTreeSet<String> = keys
-            .fields
-            .keys()
-            .filter(|name| keys.tags.contains(*name) || KEY.contains(&name.as_str()))
-            .cloned()
-            .collect();
+        let kind_of = |name: &str| columns.iter().find(|[own, _]| own == name).map(|[_, ty]| Kind::named(ty));
+        let is_displaced =
+            |name: &&String| !KEY.contains(&name.as_str()) && kind_of(name).is_some_and(|kind| kind != Kind::Text);
+        let displaced: BTreeSet<String> = keys.tags.iter().filter(is_displaced).cloned().collect();
+        let is_shadowed =
+            |name: &&String| KEY.contains(&name.as_str()) || (keys.tags.contains(*name) && !displaced.contains(*name));
+        let shadowed: BTreeSet<String> = keys.fields.keys().filter(is_shadowed).cloned().collect();
         let (mut conflicts, shown) = (BTreeMap::new(), table.sql());
         let free = |name: String| {
             ensure!(
                 !keys.fields.contains_key(&name) && !keys.tags.contains(&name),
-                "{shown}: a field needs the column {name}, which another field or a tag has"
+                "{shown}: the import needs the column {name}, which another field or tag has"
             );
             Ok(name)
         };
+        for name in &displaced {
+            say(&format!(
+                "{shown}: {name} is a field, so the tag of that name goes to {}",
+                free(format!("{name}_tag"))?
+            ));
+        }
         for (name, kinds) in &keys.fields {
             let column = if shadowed.contains(name) { free(format!("{name}_field"))? } else { name.clone() };
-            let existing = columns.iter().find(|[own, _]| *own == column).map(|[_, ty]| Kind::named(ty));
-            let Some(wanted) = existing.or(kinds.first().copied()) else { continue };
+            if column != *name {
+                say(&format!("{shown}: the name {name} is taken, so the field of that name goes to {column}"));
+            }
+            let Some(wanted) = kind_of(&column).or(kinds.first().copied()) else { continue };
             for &kind in kinds.iter().filter(|kind| **kind != wanted) {
                 let fate = match (kind, wanted) {
                     (Kind::Integer | Kind::Unsigned, Kind::Float) => "become floats".to_owned(),
@@ -98,15 +110,29 @@ impl Placement {
                 conflicts.insert(name.clone(), wanted);
             }
         }
-        Ok(Placement { route: Route::Lines(table.schema.clone()), conflicts, shadowed })
+        Ok(Placement { route: Route::Lines(table.schema.clone()), conflicts, shadowed, displaced })
     }
 
-    /// Converts and renames the line's fields.
+    /// Converts and renames the line's fields and tags.
     ///
     /// # Errors
     /// For an integer that a float would round.
     pub fn fit(&self, line: &mut Line<'_>) -> anyhow::Result<()> {
+        if !self.displaced.is_empty() {
+            for (name, _) in line.tags.iter_mut().filter(|(name, _)| self.displaced.contains(&**name)) {
+                *name = format!("{name}_tag").into();
+            }
+            line.tags.sort();
+        }
         for (name, value) in &mut line.fields {
+            // The server stores an agent's string in the tag's column if the line lacks the tag.
+            if self.shadowed.contains(&**name)
+                && matches!(value, Value::Text(_))
+                && !KEY.contains(&&**name)
+                && line.tags.iter().all(|(tag, _)| tag != name)
+            {
+                continue;
+            }
             let wanted = self.conflicts.get(&**name).copied().unwrap_or(Kind::of(value));
             let integer = match *value {
                 Value::Integer(number) => Some(i128::from(number)),

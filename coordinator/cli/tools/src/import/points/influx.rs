@@ -86,13 +86,13 @@ impl Source {
             say(&format!("retention policy {policy} goes to the schema {schema}. The source keeps it {kept}"));
             let Some((first, last)) = spans.first().zip(spans.last()) else { continue };
             say(&format!("  {} shard groups, from {} to {}", spans.len(), shown(first.start), shown(last.end)));
-            for (measurement, keys) in self.keys(&policy).await? {
+            for (measurement, keys) in self.keys(&policy, &(first.start..last.end)).await? {
                 say(&format!("  {measurement}: {} tags, {} fields", keys.tags.len(), keys.fields.len()));
                 let table = Table { schema: schema.clone(), name: measurement };
                 let (columns, path) =
                     (target.check(&table, first.start).await?, format!("{}.{}", quoted(&policy), quoted(&table.name)));
                 let (placement, mark) =
-                    (Placement::new(&table, &keys, &columns)?, target.mark(&name, &path, !columns.is_empty()).await?);
+                    (Placement::new(&table, &keys, &columns)?, target.mark(&name, &path, Some(&table)).await?);
                 measurements.push(Measurement {
                     name: table.name,
                     path,
@@ -148,7 +148,7 @@ impl Source {
         Ok(spans.collect())
     }
 
-    async fn keys(&self, policy: &str) -> anyhow::Result<BTreeMap<String, Keys>> {
+    async fn keys(&self, policy: &str, times: &Range<i64>) -> anyhow::Result<BTreeMap<String, Keys>> {
         let mut all = BTreeMap::<String, Keys>::new();
         for (measurement, [field, ty]) in
             self.show(&format!("SHOW FIELD KEYS FROM {}./.*/", quoted(policy)), ["fieldKey", "fieldType"]).await?
@@ -156,9 +156,22 @@ impl Source {
             all.entry(measurement).or_default().fields.entry(field).or_default().insert(Kind::named(&ty));
         }
         for (measurement, [tag]) in self.show("SHOW TAG KEYS", ["tagKey"]).await? {
-            all.entry(measurement).and_modify(|keys| keys.tags.extend([tag]));
+            let Some(keys) = all.get_mut(&measurement) else { continue };
+            // The tags are those of all policies and times. One that this import never meets must not take a field's name.
+            if !keys.fields.contains_key(&tag) || self.has_tag(policy, &measurement, &tag, times).await? {
+                keys.tags.insert(tag);
+            }
         }
         Ok(all)
+    }
+
+    async fn has_tag(&self, policy: &str, measurement: &str, tag: &str, times: &Range<i64>) -> anyhow::Result<bool> {
+        let ([policy, measurement, tag], Range { start, end }) = ([policy, measurement, tag].map(quoted), times);
+        let query = format!(
+            "SELECT *::field FROM {policy}.{measurement} WHERE {tag}::tag != '' AND time >= {start} AND time <= {} LIMIT 1",
+            end - 1
+        );
+        Ok(!self.show(&query, ["time"]).await?.is_empty())
     }
 
     /// These columns of each row, with the name of its series.

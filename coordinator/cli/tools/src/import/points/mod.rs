@@ -22,6 +22,7 @@ mod windows;
 
 use super::{Import, database};
 use anyhow::{bail, ensure};
+use sniffer::ReadOptions;
 use std::ops::Range;
 
 const HEADING: &str = "InfluxDB and Prometheus";
@@ -85,14 +86,26 @@ pub fn is_meant(args: &Import) -> anyhow::Result<bool> {
 }
 
 fn address(args: &Import) -> Option<&str> {
-    args.files.iter().filter(|file| !file.exists()).filter_map(|file| file.to_str()).find(|text| text.contains("://"))
+    // A mistyped URL may have a password too, which the error about a missing file would print.
+    let is_url = |text: &&str| text.contains("://") || text.split_once(':').is_some_and(|(_, rest)| rest.contains('@'));
+    args.files.iter().filter(|file| !file.exists()).filter_map(|file| file.to_str()).find(is_url)
 }
 
 /// # Errors
 /// When it cannot go on, or has left out anything.
 pub async fn run(args: &Import) -> anyhow::Result<()> {
     let (options, address) = (&args.points, address(args));
+    ensure!(
+        address.is_none_or(|address| ["influxdb://", "prometheus://"].iter().any(|scheme| address.starts_with(scheme))),
+        "a source begins with postgres://, influxdb:// or prometheus://, and --points takes files"
+    );
     ensure!(args.table.is_none() && !args.create, "points make their own tables, so leave out --table and --create");
+    ensure!(
+        ReadOptions { time_format: None, ..args.read.clone() } == ReadOptions::default()
+            && args.load.key.is_empty()
+            && args.load.duplicates.is_none(),
+        "points are copied as they are, and overwrite stored ones; of the flags for files, only --time-format and --again apply"
+    );
     ensure!(
         !(args.follow || args.finish || args.abandon),
         "only a PostgreSQL can be followed; let the agents write to both systems"
@@ -108,8 +121,7 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         _ if options.selector.is_some() || !options.drop_label.is_empty() => {
             bail!("--match and --drop-label need prometheus://")
         }
-        Some(address) if address.starts_with("influxdb://") => influx::run(address, args).await,
-        Some(_) => bail!("a source begins with postgres://, influxdb:// or prometheus://, and --points takes files"),
+        Some(address) => influx::run(address, args).await,
         None => export::run(args).await,
     }
 }

@@ -58,18 +58,14 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     let span = source.first_time(&wanted).await?..source.last_time(&wanted).await?;
     say(&format!("{} metrics, from about {} to {}", names.len(), shown(span.start), shown(span.end)));
 
-    let mut table = Table { schema: DEFAULT_SCHEMA.to_owned(), name: "prometheus".to_owned() };
-    let columns = target.columns(&table).await?;
-    if columns.is_empty() || columns.iter().any(|[name, _]| name == NANOS) {
-        table.name.push_str("_samples");
-    }
-    let has_table = !target.check(&table, span.start).await?.is_empty();
+    let table = table_of_samples(&mut target).await?;
+    target.check(&table, span.start).await?;
     if args.dry_run {
         names.iter().for_each(|name| say(&format!("  {name}")));
         list_left_out(&unread);
         return Ok(());
     }
-    let mut mark = target.mark(&format!("prometheus://{}", source.endpoint.name()), "samples", has_table).await?;
+    let mut mark = target.mark(&format!("prometheus://{}", source.endpoint.name()), "samples", Some(&table)).await?;
     let (mut sender, mut report) = (target.sender(args.connections.map_or(2, usize::from)).await?, Report::new()?);
     mark.is_whole = unread.left_out.is_empty();
     (report.earlier, report.tally) = (mark.earlier, unread);
@@ -79,6 +75,18 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     };
     let outcome = outcome.await;
     report.finish(outcome)
+}
+
+/// The server takes the longer name if line protocol has the shorter one, or if only the longer one exists.
+async fn table_of_samples(target: &mut Target<'_>) -> anyhow::Result<Table> {
+    let [usual, other] = ["prometheus", "prometheus_samples"]
+        .map(|name| Table { schema: DEFAULT_SCHEMA.to_owned(), name: name.to_owned() });
+    let columns = target.columns(&usual).await?;
+    let is_other = match columns.is_empty() {
+        true => !target.columns(&other).await?.is_empty(),
+        false => columns.iter().any(|[name, _]| name == NANOS),
+    };
+    Ok(if is_other { other } else { usual })
 }
 
 impl Source<'_> {

@@ -9,13 +9,14 @@ use crate::import::connection::{Connection, SqlError, texts};
 use crate::import::notes::{Notes, TRUSTS_OWNER};
 use crate::import::table::{Table, quoted};
 use crate::import::{Import, load};
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use lineprotocol::{NAME_BYTES_MAX, SERIES};
 use reqwest::{Method, Url};
 use syntax::literal;
 use tokio_postgres::Client;
 
 pub const DEFAULT_SCHEMA: &str = "public";
+const FIRST_USER_OID: u32 = 16_384;
 
 pub struct Target<'a> {
     args: &'a Import,
@@ -28,8 +29,12 @@ pub struct Target<'a> {
 
 /// How far one part of an import has come.
 pub struct Mark {
-    /// Its `contents` and `target` in the notes, as SQL.
-    key: String,
+    /// Its `contents` in the notes.
+    source: String,
+    /// Its `target` in the notes, which ends with the oid of its table.
+    part: String,
+    /// That table, until it exists.
+    missing_table: Option<String>,
     /// A time or a line's number. Everything before it was stored by earlier runs.
     pub position: i64,
     /// The values before that position.
@@ -40,14 +45,12 @@ pub struct Mark {
 
 impl<'a> Target<'a> {
     pub async fn open(args: &'a Import) -> anyhow::Result<Target<'a>> {
-        let urls = args.points.http_url.iter().map(|url| parsed(url)).collect::<anyhow::Result<Vec<_>>>()?;
         let is_plain = |url: &Url| {
             matches!(url.scheme(), "http" | "https") && !url.authority().contains('@') && url.query().is_none()
         };
-        ensure!(
-            urls.iter().all(is_plain),
-            "--http-url has the form https://host:port; -U, PGPASSWORD and -d apply to it too"
-        );
+        let urls = args.points.http_url.iter().map(|url| parsed(url).ok().filter(is_plain));
+        let urls = urls.collect::<Option<Vec<_>>>();
+        let urls = urls.context("--http-url has the form https://host:port; -U, PGPASSWORD and -d apply to it too")?;
         let login = args.login.defaulting_to(&urls.iter().filter_map(Url::host_str).collect::<Vec<_>>())?;
         let (mut client, mut notes) = (None, None);
         match load::connect(&login).await {
@@ -97,12 +100,16 @@ impl<'a> Target<'a> {
             "retention policy {policy:?} cannot have a schema of its name"
         );
         let query = format!(
-            "SELECT {TRUSTS_OWNER}::text FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_roles owner ON owner.oid = n.nspowner \
+            "SELECT {TRUSTS_OWNER}::text, (n.oid::bigint < {FIRST_USER_OID})::text \
+             FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_roles owner ON owner.oid = n.nspowner \
              JOIN pg_catalog.pg_roles me ON me.rolname = current_user WHERE n.nspname = {}",
             literal(policy)
         );
-        match self.rows::<1>(&query).await?.first() {
-            Some([is_trusted]) => ensure!(
+        match self.rows::<2>(&query).await?.first() {
+            Some([_, is_built_in]) if is_built_in == "true" => {
+                bail!("retention policy {policy:?} has the name of a system schema")
+            }
+            Some([is_trusted, _]) => ensure!(
                 is_trusted == "true",
                 "schema {policy:?} belongs to a role that this one does not trust; import as its owner"
             ),
@@ -158,34 +165,51 @@ impl<'a> Target<'a> {
         if table.name.len() > NAME_BYTES_MAX { Ok(Vec::new()) } else { self.rows(&query).await }
     }
 
-    /// What earlier runs have noted about a `part` of the `source`. That no longer holds unless the cluster `has_table`.
-    pub async fn mark(&mut self, source: &str, part: &str, has_table: bool) -> anyhow::Result<Mark> {
-        let key = format!("{}, {}", literal(&self.args.points.noted(source)), literal(part));
-        let mut mark = Mark { key, position: i64::MIN, earlier: 0, is_whole: true };
-        let Some(notes) = &self.notes else { return Ok(mark) };
-        let own = format!("{} WHERE (contents, target) = ({})", notes.name, mark.key);
-        if self.args.load.again || !has_table {
-            self.run(&format!("DELETE FROM {own}")).await?;
-        }
-        for [position, count] in
-            self.rows(&format!("SELECT pg_catalog.max(part)::text, pg_catalog.sum(rows)::text FROM {own}")).await?
-        {
-            (mark.position, mark.earlier) = (position.parse().unwrap_or(i64::MIN), count.parse().unwrap_or(0));
+    /// What earlier runs have noted about a `part` of the `source`. With a `table`, that holds only until the table is dropped.
+    pub async fn mark(&mut self, source: &str, part: &str, table: Option<&Table>) -> anyhow::Result<Mark> {
+        let (source, part, missing_table) = (self.args.points.noted(source), part.to_owned(), table.map(Table::sql));
+        let mut mark = Mark { source, part, missing_table, position: i64::MIN, earlier: 0, is_whole: true };
+        if self.args.load.again {
+            self.forget(&mut mark).await?;
+        } else if let Some([notes, key]) = self.place_of(&mut mark).await? {
+            let sums = "SELECT pg_catalog.max(part)::text, pg_catalog.sum(rows)::text";
+            for [position, count] in
+                self.rows(&format!("{sums} FROM {notes} WHERE (contents, target) = ({key})")).await?
+            {
+                (mark.position, mark.earlier) = (position.parse().unwrap_or(i64::MIN), count.parse().unwrap_or(0));
+            }
         }
         Ok(mark)
+    }
+
+    pub async fn forget(&mut self, mark: &mut Mark) -> anyhow::Result<()> {
+        (mark.position, mark.earlier) = (i64::MIN, 0);
+        let Some([notes, key]) = self.place_of(mark).await? else { return Ok(()) };
+        self.run(&format!("DELETE FROM {notes} WHERE (contents, target) = ({key})")).await
     }
 
     /// `tally` counts all that lies between the last call and the `position`.
     pub async fn note(&mut self, mark: &mut Mark, position: Option<i64>, tally: &Tally) -> anyhow::Result<()> {
         mark.is_whole &= tally.left_out.is_empty();
-        let (Some(notes), Some(position), true) = (&self.notes, position, mark.is_whole && tally.stored > 0) else {
-            return Ok(());
-        };
-        let (table, values) = (&notes.name, format!("{}, {position}, {}", mark.key, tally.stored));
+        let Some(position) = position.filter(|_| mark.is_whole && tally.stored > 0) else { return Ok(()) };
+        let Some([notes, key]) = self.place_of(mark).await? else { return Ok(()) };
+        let values = format!("{key}, {position}, {}", tally.stored);
         self.run(&format!(
-            "INSERT INTO {table} (contents, target, part, rows) VALUES ({values}) ON CONFLICT DO NOTHING"
+            "INSERT INTO {notes} (contents, target, part, rows) VALUES ({values}) ON CONFLICT DO NOTHING"
         ))
         .await
+    }
+
+    /// The table of notes and the mark's key there, as SQL. The key has an oid, because agents create a dropped table again.
+    async fn place_of(&mut self, mark: &mut Mark) -> anyhow::Result<Option<[String; 2]>> {
+        let Some(notes) = self.notes.as_ref().map(|notes| notes.name.clone()) else { return Ok(None) };
+        if let Some(table) = mark.missing_table.as_deref().map(literal) {
+            let query =
+                format!("SELECT oid::text FROM pg_catalog.pg_class WHERE oid = pg_catalog.to_regclass({table})");
+            let Some([oid]) = self.rows::<1>(&query).await?.pop() else { return Ok(None) };
+            (mark.part, mark.missing_table) = (format!("{} {oid}", mark.part), None);
+        }
+        Ok(Some([notes, format!("{}, {}", literal(&mark.source), literal(&mark.part))]))
     }
 
     async fn rows<const N: usize>(&mut self, sql: &str) -> anyhow::Result<Vec<[String; N]>> {
