@@ -48,7 +48,7 @@ async fn a_replaced_aggregate_keeps_the_space_column_that_has_placed_its_rows() 
     session.run(&format!("{BY_DEVICE}; SELECT drop_chunks('m', 10)")).await;
     for more in ["", ", max(v)"] {
         session.run(&view(more)).await;
-        assert_eq!(session.number("SELECT sum(sum) FROM sums WHERE device = 1").await, 20, "{more}");
+        assert_eq!(session.number("SELECT sum(sum)::bigint FROM sums WHERE device = 1").await, 20, "{more}");
     }
 }
 
