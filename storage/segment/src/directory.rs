@@ -60,6 +60,15 @@ impl OpenSegment {
         Ok(Some(Arc::clone(series)))
     }
 
+    /// Where each series ends. `None` without a directory.
+    pub(super) fn series_ends(&self, tally: &ScanTally) -> Result<Option<Int64Array>> {
+        if let Some(series) = self.series.get() {
+            return Ok(Some(series.ends.clone()));
+        }
+        let Some(place) = series::place(self.parquet()) else { return Ok(None) };
+        Ok(Some(self.entries(&place, &[], self.pages.as_ref(), tally)?.1))
+    }
+
     /// The last row of each series as the reader wants it, and where each series ends. `None` without a directory.
     pub(super) fn last_rows(
         &self,

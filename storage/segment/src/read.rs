@@ -3,6 +3,7 @@
 //! undone here.
 
 mod batch_rows;
+mod search;
 
 use super::blocks::BlockReader;
 use super::check::Check;
@@ -23,6 +24,7 @@ use kernels::arrays::filter;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder, RowSelection};
 use proto::{ColumnPredicate, CommitSeq, FilterRange, MovingBound, PredicateKind, ScanTally};
+use search::{Search, Searchable, is_range};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -47,8 +49,7 @@ pub struct SegmentScan {
     range_checks: Vec<RangeCheck>,
     /// A row must pass one check of each.
     checks: Vec<Vec<Check>>,
-    /// The position of the first sort column and its open predicates, if one of these allows a search.
-    searched: Option<(usize, Vec<PredicateKind>)>,
+    searched: Option<Search>,
     /// With its column's position in the file.
     bound: Option<(usize, MovingBound)>,
     /// For each wanted column its place in the file.
@@ -123,21 +124,18 @@ impl SegmentScan {
                 None => others.roots.push(root),
             }
         }
-        let is_range = |kind: &PredicateKind| matches!(kind, PredicateKind::Range { .. });
-        let searched = segment.record.sort.first().filter(|_| others.roots.is_empty()).and_then(|first| {
-            let root = segment.root(*first).filter(|root| pages.get(root).is_some_and(ColumnPages::is_searchable))?;
-            let open = selection.open.iter().map(|at| &predicates[*at]).filter(|predicate| predicate.column == *first);
-            let kinds = open.map(|predicate| predicate.kind.clone()).collect::<Vec<_>>();
-            let allows = |kind: &PredicateKind| is_range(kind) || matches!(kind, PredicateKind::OneOf(_));
-            kinds.iter().any(|kind| allows(kind) || super::can_skip(kind)).then_some((root, kinds))
-        });
-        if let Some(column) = searched.as_ref().and_then(|(root, _)| pages.get_mut(root)) {
+        let searchable = Searchable { segment: &segment, pages: &pages, predicates, selection: &selection };
+        let by_first = others.roots.is_empty().then(|| searchable.first_column()).flatten();
+        let is_first_searched = by_first.is_some();
+        let searched =
+            if is_first_searched || !others.roots.is_empty() { by_first } else { searchable.times(&input.tally)? };
+        if let Some(column) = searched.as_ref().and_then(|search| pages.get_mut(&search.root)) {
             column.keep_row_group();
         }
         let check = |ColumnPredicate { column, kind }: &ColumnPredicate| {
             let root = segment.root(*column).filter(|root| pages.contains_key(root))?;
             let is_sorted = segment.record.sort.first() == Some(column);
-            (!(is_sorted && searched.is_some() && is_range(kind))).then(|| Check::new(root, kind.clone(), is_sorted))
+            (!(is_sorted && is_first_searched && is_range(kind))).then(|| Check::new(root, kind.clone(), is_sorted))
         };
         let checks = selection.open.iter().filter_map(|at| match &predicates[*at].kind {
             PredicateKind::AnyOf(alternatives) => alternatives.iter().map(check).collect(),

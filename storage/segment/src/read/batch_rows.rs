@@ -34,10 +34,10 @@ impl SegmentScan {
         while found_count < few && self.rows.front().is_some_and(|next| next.start < group_end) {
             let rows_count = self.next_batch_rows();
             let ranges = take_ranges(&mut self.rows, rows_count);
-            let (root, kinds) = self.searched.as_ref().expect("the scan has a search");
-            let pages = self.pages.get_mut(root).expect("it is read in pages");
+            let search = self.searched.as_ref().expect("the scan has a search");
+            let pages = self.pages.get_mut(&search.root).expect("it is read in pages");
             pages.forget_before(found.first().unwrap_or(&ranges[0]).start);
-            let left = if is_hidden(&self.view, &ranges) { Vec::new() } else { pages.searched(&ranges, kinds)? };
+            let left = if is_hidden(&self.view, &ranges) { Vec::new() } else { search.narrow(pages, &ranges)? };
             let left_count = rows_in(&left);
             if found_count > 0 && found_count + left_count > few {
                 // They are searched again for the next batch.

@@ -210,3 +210,36 @@ fn a_segment_that_is_in_use_stays_open_while_others_come_and_go() {
     assert_eq!(first.strong_count(), 1, "its footer was decoded once");
     assert!(others.iter().filter(|other| other.opened.lock().is_some()).count() < 50);
 }
+
+#[test]
+fn a_span_of_time_is_found_in_each_long_series() {
+    const LENGTH: i64 = 3000;
+    let (vfs, dice, all) = (SimVfs::new(1), Dice::new(1), 0..40 * LENGTH);
+    // The series begin at different times, and have each time twice.
+    let time = |row: i64| row % LENGTH / 2 + row / LENGTH;
+    let table = |rows: &[i64]| {
+        let arrays: Vec<ArrayRef> = vec![
+            Arc::new(Int32Array::from_iter_values(rows.iter().map(|row| (row / LENGTH) as i32))),
+            Arc::new(TimestampMicrosecondArray::from_iter_values(rows.iter().map(|row| time(*row)))),
+        ];
+        let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
+        RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+    };
+    let (whole, files) = (table(&all.clone().collect::<Vec<_>>()), roomy());
+    let segment = closed(&vfs, &whole);
+    for length in [0, 9, 9, 500, 2000] {
+        let (tally, first) = (Arc::new(ScanTally::default()), i64::from(dice.below(1500_u32)));
+        let kind = PredicateKind::Range { min: Some(Scalar::Int(first)), max: Some(Scalar::Int(first + length)) };
+        let (predicates, open) =
+            ([ColumnPredicate { column: ColumnId(2), kind }], segment.open(&vfs, &files, &tally).unwrap());
+        let (rows, view) = (selected(&open, &predicates, &tally).unwrap(), PartView::whole(CHUNK, Part::segment(1)));
+        let scan =
+            SegmentScan::of(open, view, projection_of(&whole), &predicates, rows, CommitSeq::MAX, PAGE_ROWS, tally);
+        let batches = scan.unwrap().collect::<Result<Vec<_>>>().unwrap();
+        let expected =
+            table(&all.clone().filter(|row| (first..=first + length).contains(&time(*row))).collect::<Vec<_>>());
+        assert_eq!(concat_batches(&batches[0].schema(), &batches).unwrap().columns(), expected.columns());
+        // A filter would give a batch for each page.
+        assert!(length > 9 || batches.len() <= all.end as usize / ROW_GROUP_ROWS + 1, "{} batches", batches.len());
+    }
+}
