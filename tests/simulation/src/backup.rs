@@ -65,7 +65,9 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     sleep_ms(0..60).await;
     let mut txn = session.begin(cluster).await?;
     txn.go_back(None)?;
-    let CatalogBackup { snapshot, catalog, .. } = CatalogBackup::decode(&txn.catalog_backup()?.encode())?;
+    let moment = txn.catalog_backup()?.encode();
+    let latest = CatalogBackup::decode(&moment)?;
+    let (snapshot, catalog) = (latest.snapshot, Arc::clone(&latest.catalog));
     assert!(catalog.seq() <= snapshot, "the catalog of a backup is newer than its rows");
     world.held.lock().get_or_insert(snapshot);
     let mut unchanged = BTreeSet::<ChunkId>::new();
@@ -75,7 +77,7 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     let period =
         if former.layers.is_empty() { None } else { period(world, cluster, former.snapshot, snapshot).await? };
     let dropped = period.as_ref().map(|period| period.dropped_chunks().unwrap()).unwrap_or_default();
-    let (mut backup, mut horizon) = (Backup { snapshot, ..Backup::default() }, CommitSeq::ZERO);
+    let (mut backup, mut horizon) = (Backup { snapshot, moment, ..Backup::default() }, CommitSeq::ZERO);
     for chunk in catalog.all_chunks().cloned().chain(dropped).collect::<Vec<_>>() {
         let mut layers = former.layers.remove(&chunk.id).unwrap_or_default();
         if layers.is_empty() || !unchanged.contains(&chunk.id) {
@@ -97,8 +99,9 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
         let then = period.snapshot_at(one_of(&period.moments).0 - between(0..2) as i64);
         // Another backup may have moved the hold meanwhile.
         if then >= horizon {
-            let catalog = period.catalog_at(then).unwrap();
-            world.note_contents(&catalog, then, restore(&backup, &catalog, then));
+            let earlier = latest.earlier(&period, then, latest.time_us).unwrap();
+            world.note_contents(&earlier.catalog, then, restore(&backup, &earlier.catalog, then));
+            backup.moment = earlier.encode();
             world.count("restore of a moment between backups");
         }
     }
@@ -142,17 +145,21 @@ async fn export(
     }
 }
 
-fn restore(backup: &Backup, catalog: &CatalogState, snapshot: CommitSeq) -> Rows {
+pub fn restore(backup: &Backup, catalog: &CatalogState, snapshot: CommitSeq) -> Rows {
+    let (store, chunks) = (assemble(backup, catalog), catalog.all_chunks());
+    chunks.flat_map(|chunk| tables::stored_rows(&store, chunk.table, ReplicaId::first_of(chunk.id), snapshot)).collect()
+}
+
+/// Imports the layers of each chunk into a new store, as its first replica.
+pub fn assemble(backup: &Backup, catalog: &CatalogState) -> Store {
     let options = StoreOptions { background: false, reserve_bytes: 0, ..StoreOptions::default() };
     let (disk, outside) = (Arc::new(SimVfs::new(0)), Arc::new(Simulated(Host::Outside)));
     let store = Store::open(disk, outside.clone(), outside, Path::new("/scratch"), options).unwrap();
-    let mut rows = Vec::new();
     for chunk in catalog.all_chunks() {
         let id = ReplicaId::first_of(chunk.id);
         for frames in &backup.layers[&chunk.id] {
             tables::received(&store, id, frames).and_then(storage::Import::finish).expect("a backup can be restored");
         }
-        rows.extend(tables::stored_rows(&store, chunk.table, id, snapshot));
     }
-    rows
+    store
 }

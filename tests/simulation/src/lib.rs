@@ -1,14 +1,14 @@
 //! A whole cluster in one thread, on disks, a network and clocks that fail as one seed says.
 //!
 //! Up to six servers run the product's code from `Transaction` down: gateways, leases, the sequencer, replicas, membership and
-//! raft. Their data nodes run the real store. There is no SQL and no gRPC, and a backup is restored into a store rather than into a
-//! cluster; `tests/it` covers those.
+//! raft. Their data nodes run the real store. There is no SQL and no gRPC; `tests/it` covers those.
 //!
 //! - `executor` runs the tasks of all hosts on virtual time, and `network` and `peers` connect them.
 //! - `server` and `node` are the processes, and `world` is what they share.
 //! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup`, `slots`, `tiers` and the calls
 //!   of an `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
 //! - `history` judges the appends, `model` the updates, `consumer` the stream, and `recovery` the state that the cluster ends in.
+//!   Then `restores` fills new clusters from its last backup.
 //! - `run` goes through one seed. `tests` runs many, and checks that each injected bug is found. `regressions` and `batches` are scripted.
 //!
 //! Invariants
@@ -33,6 +33,7 @@ mod operator;
 mod peers;
 mod recovery;
 mod regressions;
+mod restores;
 mod run;
 mod server;
 mod session;

@@ -6,7 +6,7 @@ use crate::faults::{self, Scenario};
 use crate::session::{EXTRA_SESSION, Session};
 use crate::workload::Workload;
 use crate::world::{MACHINES_MAX, Stage, World};
-use crate::{backup, recovery, server, slots, tables, tiers};
+use crate::{backup, recovery, restores, server, slots, tables, tiers};
 use catalog::node_of_member;
 use cluster::admin::NewNode;
 use cluster::runtime::timeout;
@@ -89,6 +89,9 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     if world.workload == Workload::Zones {
         lose_zone(world).await;
     }
+    if world.workload == Workload::Backups {
+        restores::run(world, scenario).await;
+    }
 }
 
 /// The leader's zone never comes back.
@@ -102,6 +105,12 @@ async fn lose_zone(world: &World) {
 }
 
 pub async fn found_cluster(world: &Arc<World>) {
+    found_empty_cluster(world).await;
+    on_server(world, 0, |cluster| async move { tables::create(&cluster).await.unwrap() }).await;
+    sleep(Duration::from_millis(200)).await;
+}
+
+pub async fn found_empty_cluster(world: &Arc<World>) {
     (0..world.workload.founders_count()).for_each(|index| add_machine(world, index));
     eventually(|| recovery::check_leases(world)).await;
     for index in if world.has_separate_nodes { world.machines() } else { Vec::new() } {
@@ -110,8 +119,6 @@ pub async fn found_cluster(world: &Arc<World>) {
         on_server(world, 0, |cluster| async move { drop(cluster.add_node(new).await.unwrap()) }).await;
     }
     eventually(|| recovery::check_nodes(world)).await;
-    on_server(world, 0, |cluster| async move { tables::create(&cluster).await.unwrap() }).await;
-    sleep(Duration::from_millis(200)).await;
 }
 
 fn add_machine(world: &Arc<World>, index: usize) {
@@ -141,7 +148,7 @@ async fn fill_disks_until(world: &World, end: Duration) {
     }
 }
 
-async fn strike_until(world: &Arc<World>, scenario: Scenario, end: Duration) {
+pub async fn strike_until(world: &Arc<World>, scenario: Scenario, end: Duration) {
     while now() < end {
         scenario.strike(world).await;
         sleep_ms(100..700).await;

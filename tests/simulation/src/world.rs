@@ -55,6 +55,8 @@ pub struct Node {
 #[derive(Clone, Default)]
 pub struct Backup {
     pub snapshot: CommitSeq,
+    /// The encoded `CatalogBackup` of this snapshot, or of an earlier moment that the layers have too.
+    pub moment: Vec<u8>,
     /// The frames of a whole export of each chunk, and then those of each increment.
     pub layers: BTreeMap<ChunkId, Vec<Vec<Bytes>>>,
 }
