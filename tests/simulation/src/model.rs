@@ -45,6 +45,7 @@ pub enum Definition {
     Truncate,
     DropChunk(TimeRange, SlotSet),
     AddColumn,
+    AddSpace,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -173,7 +174,7 @@ impl State {
                     Definition::Create => Some(tables::COLUMNS_COUNT),
                     Definition::Drop => None,
                     Definition::AddColumn => before.map(|count| count + 1),
-                    Definition::Truncate | Definition::DropChunk(..) => before,
+                    Definition::Truncate | Definition::DropChunk(..) | Definition::AddSpace => before,
                 };
                 self.columns_counts.extend(after.map(|count| (*table, count)));
                 self.rows.retain(|key, _| {
@@ -181,7 +182,7 @@ impl State {
                         || match definition {
                             Definition::DropChunk(time, slots) => !key.is_in(*time, slots),
                             Definition::Drop | Definition::Truncate => false,
-                            Definition::Create | Definition::AddColumn => true,
+                            Definition::Create | Definition::AddColumn | Definition::AddSpace => true,
                         }
                 });
                 before.is_none() == (*definition == Definition::Create)

@@ -11,6 +11,7 @@ use catalog::node_of_member;
 use cluster::admin::NewNode;
 use cluster::runtime::timeout;
 use gateway::Cluster;
+use proto::SlotSet;
 use proto::failpoint::Bug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +70,11 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     let (catalog, snapshot) = (Arc::clone(txn.catalog()), txn.snapshot().seq());
     let last = world.note_contents(&catalog, snapshot, recovery::read_stores(world, &catalog, snapshot));
     drop(txn);
+    let chunks = catalog.chunks(tables::UPDATED[0]);
+    let whole_count = chunks.iter().filter(|chunk| chunk.slots == SlotSet::ALL).count();
+    if world.workload.has_late_space() && (1..chunks.len()).contains(&whole_count) {
+        world.count("chunks from before and after a space column");
+    }
     let lost_count = world.history.lock().check_all(&last);
     (0..lost_count).for_each(|_| world.count("asynchronous commit lost"));
     world.model.lock().check(&world.history.lock().sequences);
@@ -106,7 +112,8 @@ async fn lose_zone(world: &World) {
 
 pub async fn found_cluster(world: &Arc<World>) {
     found_empty_cluster(world).await;
-    on_server(world, 0, |cluster| async move { tables::create(&cluster).await.unwrap() }).await;
+    let has_late_space = world.workload.has_late_space();
+    on_server(world, 0, |cluster| async move { tables::create(&cluster, has_late_space).await.unwrap() }).await;
     sleep(Duration::from_millis(200)).await;
 }
 

@@ -5,7 +5,7 @@ use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType};
 use bytes::Bytes;
 use catalog::{CatalogChange, CatalogState, CommentTarget};
 use definitions::continuous::{Bucket, ContinuousDef, Coverage};
-use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
+use definitions::{ColumnDef, KeyDef, KeyKind, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use gateway::Cluster;
 use proto::data_node::FIELD_ID;
@@ -83,9 +83,13 @@ pub fn device(number: usize) -> i32 {
     (0..1000).find(|device| slots.contains(slot_of_i64(i64::from(*device)))).unwrap()
 }
 
-pub async fn create(cluster: &Arc<Cluster>) -> Result<()> {
+pub async fn create(cluster: &Arc<Cluster>, has_late_space: bool) -> Result<()> {
     let tables = [(REPLICATED, 2), (SINGLE, 1), (UPDATED[0], 2), (UPDATED[1], 1)].map(|(TableId(oid), factor)| {
-        CatalogChange::CreateTable(define(&cluster.catalog(), [oid, oid + 1], cluster.new_hypertable_id(), factor))
+        let mut table = define(&cluster.catalog(), [oid, oid + 1], cluster.new_hypertable_id(), factor);
+        if has_late_space && is_updated(table.id) {
+            table.hypertable.as_mut().unwrap().space = None;
+        }
+        CatalogChange::CreateTable(table)
     });
     cluster.change(tables.into()).await
 }
@@ -115,6 +119,13 @@ pub fn define(catalog: &CatalogState, [oid, key]: [u32; 2], number: u32, factor:
     hypertable.replication_factor = factor.min(nodes.len() as u16);
     hypertable.chunk_prefix = format!("_dist_hyper_{number}");
     table
+}
+
+/// Makes the device the space column, as `add_dimension` does.
+pub fn add_space(table: &TableDef) -> CatalogChange {
+    let mut hypertable = table.hypertable.clone().unwrap();
+    hypertable.space = Some(SpaceDimension { is_late: true, ..SpaceDimension::new(ColumnId(2), DEVICES_COUNT as u16) });
+    CatalogChange::MakeHypertable { table: table.id, hypertable }
 }
 
 pub fn next_column(table: &TableDef) -> ColumnDef {

@@ -28,6 +28,7 @@ const EXPECTED: &[&str] = &[
     "backup of a dropped chunk",
     "change of voters",
     "changes of a dropped chunk",
+    "chunks from before and after a space column",
     "commit sent",
     "compaction",
     "copy beside its original",

@@ -281,6 +281,9 @@ impl Block<'_> {
             ),
             (0..6, _) => (CatalogChange::Truncate(id), Definition::Truncate),
             (6..9, _) if !UPDATED.contains(&id) => (CatalogChange::DropTable(id), Definition::Drop),
+            _ if table.hypertable.iter().any(|own| own.space.is_none()) => {
+                (tables::add_space(&table), Definition::AddSpace)
+            }
             _ => (CatalogChange::AddColumn { table: id, column: tables::next_column(&table) }, Definition::AddColumn),
         };
         self.apply(id, change, definition).await

@@ -103,6 +103,11 @@ impl Workload {
         self.activities().contains(&Activity::BackUp)
     }
 
+    /// The first tables for updates begin without a space column, and DDL adds it.
+    pub fn has_late_space(self) -> bool {
+        matches!(self, Self::Definitions | Self::Backups)
+    }
+
     pub fn has_wrong_clock(self) -> bool {
         self.activities().contains(&Activity::UseClock)
     }
