@@ -335,8 +335,7 @@ impl Draw<'_> {
             }
             0 if has_space && !table.has(Feature::Trigger) => {
                 table.changes.update(|changes| changes + 10);
-                ours(format!("SELECT drop_chunks('{name}', {time})"))
-                    + &theirs(format!("DELETE FROM {name} WHERE time < {time}"))
+                drop_chunks(name, time)
             }
             0..2 if !has_space => {
                 let call = self.shape.pick(&["split_chunk(chunks[1])", "merge_chunks(chunks)"]);
@@ -349,4 +348,9 @@ impl Draw<'_> {
             _ => each("compress_chunk(c)"),
         }
     }
+}
+
+/// PostgreSQL deletes the rows instead, so no chunk may reach across the time.
+pub fn drop_chunks(name: &str, time: &str) -> String {
+    ours(format!("SELECT drop_chunks('{name}', {time})")) + &theirs(format!("DELETE FROM {name} WHERE time < {time}"))
 }

@@ -7,6 +7,7 @@ mod large;
 mod publish;
 mod query;
 mod schema;
+mod space;
 mod template;
 mod types;
 mod view_triggers;
@@ -41,7 +42,12 @@ pub fn history(seed: u64) -> Vec<Step> {
         (0..dice.pick(&[0, 0, 1, 2, 4])).for_each(|_| history.add_rule(index));
         history.refill(index);
     }
-    while history.steps.len() < LENGTHS[seed as usize % LENGTHS.len()] {
+    let length = LENGTHS[seed as usize % LENGTHS.len()];
+    let mut space_at = Some(Dice::for_purpose(seed, "space columns").below(length));
+    while history.steps.len() < length {
+        if space_at.take_if(|at| *at <= history.steps.len()).is_some() {
+            history.add_space_columns();
+        }
         history.episode();
     }
     history.costly_queries();
