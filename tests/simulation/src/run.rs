@@ -11,7 +11,6 @@ use catalog::node_of_member;
 use cluster::admin::NewNode;
 use cluster::runtime::timeout;
 use gateway::Cluster;
-use proto::SlotSet;
 use proto::failpoint::Bug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,11 +69,6 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     let (catalog, snapshot) = (Arc::clone(txn.catalog()), txn.snapshot().seq());
     let last = world.note_contents(&catalog, snapshot, recovery::read_stores(world, &catalog, snapshot));
     drop(txn);
-    let chunks = catalog.chunks(tables::UPDATED[0]);
-    let whole_count = chunks.iter().filter(|chunk| chunk.slots == SlotSet::ALL).count();
-    if world.workload.has_late_space() && (1..chunks.len()).contains(&whole_count) {
-        world.count("chunks from before and after a space column");
-    }
     let lost_count = world.history.lock().check_all(&last);
     (0..lost_count).for_each(|_| world.count("asynchronous commit lost"));
     world.model.lock().check(&world.history.lock().sequences);

@@ -13,7 +13,7 @@ use definitions::TableDef;
 use gateway::ingest::Addresses;
 use gateway::{Cluster, KeyedChange, RowName, TableRows, Transaction, redefined};
 use proto::upsert::{ColumnRule, Overwrite};
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SlotSet, SqlState, TableId};
 use std::sync::Arc;
 
 /// Others are created and dropped beside the first two.
@@ -128,6 +128,10 @@ impl Block<'_> {
             self.txn.refresh()?;
         }
         self.txn.align_snapshot().await?;
+        let chunks = self.txn.catalog().chunks(id);
+        if (1..chunks.len()).contains(&chunks.iter().filter(|chunk| chunk.slots == SlotSet::ALL).count()) {
+            self.count("chunks from before and after a space column");
+        }
         let table = self.txn.catalog().table_by_id(id).filter(|_| self.txn.redefined(id).is_none());
         table.cloned().ok_or_else(|| redefined(&id.to_string()))
     }
