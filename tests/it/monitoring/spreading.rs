@@ -91,3 +91,17 @@ async fn an_import_advises_a_space_column_that_keeps_the_sort_order() {
     let notice = said(&["sql", "-c", "SELECT add_reorder_policy('m', 'any')"]);
     assert!(notice.contains("by (site, sensor, time)"), "{notice}");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_key_of_any_type_is_advised_but_a_text_before_a_boolean() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for (ty, key) in [("numeric(10, 0)", "device"), ("bytea", "device"), ("text", "is_on, device")] {
+        let columns = format!("time timestamptz, is_on boolean, device {ty}, PRIMARY KEY ({key}, time)");
+        session.run(&format!("CREATE TABLE m ({columns})")).await;
+        session.run("SELECT create_hypertable('m', 'time')").await;
+        let statement = session.value("SELECT seriatim.suggest_dimension('m')").await;
+        assert_eq!(statement, "SELECT add_dimension('public.m', by_hash('device', 2));");
+        session.run(&format!("{statement} DROP TABLE m")).await;
+    }
+}

@@ -45,12 +45,15 @@ impl TableDef {
         let segments = hypertable.compression.iter().flat_map(|own| own.segment_by.iter().copied());
         let is_possible = |id: &ColumnId| {
             hypertable.dimension_kind_of(*id).is_none()
-                && self.is_found_by_order(*id)
                 && self.keys.iter().all(|key| key.columns.contains(id) && !key.has_text_of(self, *id))
         };
-        let mut columns =
+        let has_slots = |column: &&ColumnDef| {
+            crate::placement::slots_of(&arrow::array::new_empty_array(&column.ty.arrow())).is_ok()
+        };
+        let columns =
             segments.chain(self.series(hypertable)).filter(is_possible).filter_map(|id| self.column_by_id(id));
-        columns.find(|column| crate::placement::slots_of(&arrow::array::new_empty_array(&column.ty.arrow())).is_ok())
+        // An integer or a text is more likely to be an id than a boolean or a float before it.
+        columns.filter(has_slots).min_by_key(|column| !self.is_found_by_order(column.id))
     }
 
     /// Whether scans can bisect the column, so that sorting by it pays.

@@ -359,4 +359,8 @@ impl TableDef {
     pub fn stored_time(&self) -> Option<ColumnId> {
         self.time_column().filter(|(_, time)| time.ty != PgType::Uuid).map(|(_, time)| time.id)
     }
+
+    pub fn space_column(&self) -> Option<ColumnId> {
+        Some(self.hypertable.as_ref()?.space.as_ref()?.column)
+    }
 }

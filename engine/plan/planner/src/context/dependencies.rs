@@ -109,14 +109,13 @@ fn used((name, relation): (RelationName, Relation), scope: &Scope) -> (RelationN
 
 fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
     // The space column decides which groups and joins a node can finish by itself.
-    let space = |table: &TableDef| Some(table.hypertable.as_ref()?.space.as_ref()?.column);
     let same_table = |a: &Arc<TableDef>, b: &Arc<TableDef>| {
         Arc::ptr_eq(a, b)
             || (a.id == b.id
                 && a.columns == b.columns
                 && a.keys == b.keys
                 && a.partition == b.partition
-                && space(a) == space(b)
+                && a.space_column() == b.space_column()
                 && a.series_key() == b.series_key())
     };
     match (before, scope.relation(name)) {

@@ -151,8 +151,7 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
     let counts =
         |demand: &Demand<'_>| !matches!(demand, Demand::Constraint(Constraint::Key(_)) | Demand::GeneratedColumn(_));
     // Without the space column, rows would go to chunks in which no query looks for them.
-    let space = |table: &TableDef| Some(table.hypertable.as_ref()?.space.as_ref()?.column);
-    space(newest) == space(known)
+    newest.space_column() == known.space_column()
         && newest.columns.iter().all(fits)
         && newest.demands().filter(counts).eq(known.demands().filter(counts))
 }
