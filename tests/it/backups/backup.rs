@@ -116,6 +116,8 @@ async fn a_cluster_comes_back_on_other_nodes_as_it_was_at_any_backup() {
     assert!(restored.number("INSERT INTO notes (mood) VALUES ('low') RETURNING id::bigint").await > 2);
     assert_eq!(restored.code("INSERT INTO t VALUES ('2024-01-01 00:01', 1)").await, "23505");
     assert_eq!(restored.number("SELECT n::bigint FROM newer").await, 7);
+    let slices = "SELECT num_partitions FROM timescaledb_information.dimensions WHERE column_name = 'device'";
+    assert_eq!([session.value(slices).await, restored.value(slices).await], ["2", "3"]);
     assert_eq!(connect(&target.config("other")).await.unwrap().number("SELECT n::bigint FROM there").await, 42);
 }
 
@@ -159,8 +161,11 @@ async fn a_damaged_backup_leaves_nothing_that_looks_whole() {
     }
     std::fs::remove_file(&layer).unwrap();
     assert!(run(&target, &[], &["restore", place]).unwrap_err().contains("is missing"));
+    let status = || printed(&["status", "--sql-addr", &target.sql_addr().to_string()]);
+    assert!(status().contains("critical: a restore is unfinished"), "{}", status());
     assert!(run(&source, &[], &["backup", place]).unwrap().contains("1 of 6 chunks written"));
     run(&target, &[], &["restore", place]).unwrap();
+    assert!(!status().contains("unfinished"), "{}", status());
     assert_eq!(target.connect().await.lines(SUM).await, ["20000|200010000"]);
 }
 
@@ -273,7 +278,7 @@ async fn send(session: &Session, statement: &str, bytes: Bytes) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn only_the_restore_that_began_last_writes_to_the_cluster() {
-    let (dir, source, target) =
+    let (dir, source, mut target) =
         (scratch_dir(), Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Embedded).await);
     let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
     session.run("CREATE TABLE t AS SELECT 1 AS n; CREATE SEQUENCE s").await;
@@ -284,10 +289,15 @@ async fn only_the_restore_that_began_last_writes_to_the_cluster() {
         serde_json::from_reader(GzDecoder::new(std::fs::File::open(manifest).unwrap())).unwrap();
     let catalog = Bytes::from(manifest["catalog"].as_str().unwrap().to_owned());
 
-    let (early, first, second) = (target.connect().await, target.connect().await, target.connect().await);
+    let (early, interrupted) = (target.connect().await, target.connect().await);
     early.run("BEGIN; CREATE ROLE early").await;
-    send(&first, "RESTORE CATALOG", catalog.clone()).await;
+    send(&interrupted, "RESTORE CATALOG", catalog.clone()).await;
     assert_eq!(early.code("COMMIT").await, "55000");
+    target.kill_and_restart(Member::Coordinator(0));
+    let (first, second) = (target.connect_after_recovery().await, target.connect().await);
+    assert_eq!(first.error("RESTORE END").await.message(), "the leader has changed during the restore");
+
+    send(&first, "RESTORE CATALOG", catalog.clone()).await;
     for statement in [
         "INSERT INTO t VALUES (2)",
         "DELETE FROM t",
@@ -311,7 +321,7 @@ async fn only_the_restore_that_began_last_writes_to_the_cluster() {
     first.run("ROLLBACK").await;
     assert_eq!(first.code(&rows).await, "55000");
     for statement in ["RESTORE SEQUENCE", "RESTORE SEGMENTS", "RESTORE END"] {
-        assert_eq!(first.code(statement).await, "55000", "{statement}");
+        assert_eq!(first.error(statement).await.message(), "another restore has taken over", "{statement}");
     }
     second.run("BEGIN").await;
     send(&second, &rows, body).await;

@@ -3,6 +3,7 @@
 
 use crate::{BackupId, CatalogState, Job, Restorer, Tag, errors};
 use definitions::{ChunkDef, Hypertable, Replica};
+use proto::slots::SLOTS_COUNT;
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -85,11 +86,15 @@ impl CatalogState {
     /// 55000 unless a restore is under way, and this session began it.
     pub fn check_restorer(&self, restorer: Restorer) -> Result<()> {
         self.check_restoring()?;
-        if self.restorer == Some(restorer) {
-            return Ok(());
+        let refused = |text: &str| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);
+        match self.restorer {
+            Some(known) if known == restorer => Ok(()),
+            Some(known) if known.epoch < restorer.epoch => {
+                Err(refused("the leader has changed during the restore").hint("Run the restore again."))
+            }
+            _ => Err(refused("another restore has taken over")
+                .detail("Only the restore that began last may write to the cluster.")),
         }
-        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "another restore has taken over")
-            .detail("Only the restore that began last may write to the cluster."))
     }
 
     /// # Errors
@@ -163,8 +168,14 @@ impl CatalogState {
         Ok(nodes)
     }
 
+    /// A hypertable that had a hash slice for each of its nodes has one for each again, as when servers join or leave.
     pub(crate) fn fit_hypertable(&self, hypertable: &mut Hypertable, nodes: &[NodeName]) {
         let nodes = if hypertable.distributed { nodes } else { &nodes[..1] };
+        if let Some(space) = &mut hypertable.space
+            && usize::from(space.hash_slices) == hypertable.data_nodes.len()
+        {
+            space.hash_slices = nodes.len().min(SLOTS_COUNT) as u16;
+        }
         hypertable.data_nodes = nodes.to_vec();
         hypertable.replication_factor = self.fitting_factor(hypertable.replication_factor, nodes);
     }

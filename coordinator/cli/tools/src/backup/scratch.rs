@@ -40,7 +40,8 @@ impl Scratch {
         for layer in layers {
             let imported = self.import(repository, manifest, layer, id).await;
             imported.map_err(|error| match error.downcast_ref::<StorageError>() {
-                Some(StorageError::BadWrite(_) | StorageError::CatchUp { .. } | StorageError::Damaged { .. }) => {
+                Some(StorageError::BadWrite(reason)) => anyhow::Error::new(Damaged::file(layer, reason)),
+                Some(StorageError::CatchUp { .. } | StorageError::Damaged { .. }) => {
                     anyhow::Error::new(Damaged::file(layer, error.to_string()))
                 }
                 _ if error.is::<Damaged>() => error,

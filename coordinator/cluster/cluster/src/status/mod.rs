@@ -55,6 +55,9 @@ pub struct ClusterStatus {
     pub tier: TierReport,
     #[serde(default)]
     pub busy_chunk: Option<BusyChunk>,
+    /// A restore of the whole cluster has begun, and is running or has failed.
+    #[serde(default)]
+    pub is_restoring: bool,
 }
 
 /// A chunk that takes most writes, although a space column would spread them over more nodes.

@@ -247,6 +247,10 @@ impl Problems {
     }
 
     fn check_work(&mut self, status: &ClusterStatus, backup_age_max: Option<Duration>) {
+        if status.is_restoring {
+            let remedy = "Wait until `seriatim restore` has succeeded. If it was interrupted, run it again.";
+            self.add(Health::Critical, "a restore is unfinished, so no table can be used".to_owned(), remedy);
+        }
         if let Some(oldest) = &status.oldest_transaction
             && oldest.age_seconds > TRANSACTION_SECONDS_MAX
         {

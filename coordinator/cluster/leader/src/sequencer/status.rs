@@ -55,6 +55,7 @@ impl Sequencer {
             slots: self.listed_slots(),
             tier: self.tier_report(&catalog),
             busy_chunk: self.busy_chunk(&catalog),
+            is_restoring: catalog.is_restoring(),
         }
     }
 
