@@ -125,6 +125,10 @@ impl<K: Ord + Copy> Ranking<K> {
         self.order.range(..=(key, ReplicaId(u32::MAX))).copied()
     }
 
+    pub fn count(&self) -> usize {
+        self.order.len()
+    }
+
     pub fn last(&self) -> Option<ReplicaId> {
         self.order.last().map(|(_, id)| *id)
     }

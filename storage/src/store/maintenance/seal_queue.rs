@@ -11,8 +11,12 @@ use std::collections::HashSet;
 use std::time::Duration;
 use wal::Lsn;
 
-/// A chunk is sealed when it keeps so many times the write memory in the log.
-const LOG_LAG_FACTOR: u64 = 4;
+/// A chunk is sealed at the latest when the log that it keeps is so many times the write memory.
+const LOG_LAG_FACTOR: usize = 4;
+/// A start reads the whole log, so a small chunk is sealed sooner: when that log is the write memory plus so many times its own size.
+const OWN_LAG_FACTOR: usize = 128;
+/// With more unsealed chunks, sealing them sooner would cost too much.
+const FEW_CHUNKS_MAX: usize = 256;
 /// A chunk without writes is sealed after this time, which is longer than usual intervals between samples. The second time
 /// applies if the writers of its table have moved on to a later chunk.
 const IDLE_TIME: Duration = Duration::from_secs(90);
@@ -44,6 +48,13 @@ impl SealQueue {
     pub(in crate::store) fn begin_round(&mut self, state: &mut State) {
         state.chunks.put_on_agenda(Job::Sealing, std::mem::take(&mut self.tried));
         self.seals_count = 0;
+    }
+
+    /// How much of the log the chunk may keep.
+    fn lag_max(&self, chunk: &Chunk, write_bytes: usize) -> u64 {
+        let longest = LOG_LAG_FACTOR.saturating_mul(write_bytes);
+        let own = write_bytes.saturating_add(OWN_LAG_FACTOR * chunk.delta_bytes());
+        (if self.unsealed.count() <= FEW_CHUNKS_MAX { longest.min(own) } else { longest }) as u64
     }
 
     /// Whether the writers of its table have moved on to a later chunk.
@@ -96,13 +107,13 @@ impl Core {
             || !chunk.adopted.is_empty()
             || watch.has_reached(Point::Time(chunk.delta_since + self.options.seal_age))
             || self.is_idle(chunk, queue, watch);
-        is_ready && watch.has_reached(Point::Time(chunk.pinned_until)) || self.is_overdue(chunk, watch)
+        is_ready && watch.has_reached(Point::Time(chunk.pinned_until)) || self.is_overdue(chunk, queue, watch)
     }
 
     /// A chunk that is changed all the time is pinned all the time. Without an end to that, it would keep the node's log for ever.
-    fn is_overdue(&self, chunk: &Chunk, watch: &Watch) -> bool {
+    fn is_overdue(&self, chunk: &Chunk, queue: &SealQueue, watch: &Watch) -> bool {
         let options = &self.options;
-        let lag_max = LOG_LAG_FACTOR.saturating_mul(options.delta_bytes_max as u64);
+        let lag_max = queue.lag_max(chunk, options.delta_bytes_max);
         let commits = chunk.retired.log_positions().map(|(commit_lsn, _)| commit_lsn);
         let commits = commits.chain(chunk.delta.writes().next().map(|write| write.commit_lsn));
         let oldest = commits.chain(chunk.removals.first().map(|removal| removal.commit_lsn)).min();

@@ -132,3 +132,17 @@ fn a_busy_chunk_does_not_wait_until_all_small_ones_are_sealed() {
     let between = sealed.split(|id| *id == 1).map(<[u32]>::len);
     assert!(between.clone().all(|count| count < 16) && between.sum::<usize>() == 40, "{sealed:?}");
 }
+
+#[test]
+fn one_unsealed_row_does_not_keep_the_log_of_a_long_load() {
+    const WRITE_BYTES: usize = 1 << 20;
+    let small = StoreOptions { delta_bytes_max: WRITE_BYTES, seal_bytes: 128 << 10, ..options() };
+    let (store, _clock) = store_with(&SimVfs::new(1), small);
+    commit(&store, 1, [one_row(2)]);
+    for number in 2..=200 {
+        commit(&store, number, [write(1, &(0..800).map(|at| row(at, "a", 1.0, at)).collect::<Vec<_>>())]);
+        store.seal_due().unwrap();
+        assert!(store.usage().log_bytes < 2 * WRITE_BYTES as u64, "commit {number}");
+    }
+    assert!(store.core.log.end().0 > 4 * WRITE_BYTES as u64, "the load is too short to tell");
+}
