@@ -24,6 +24,8 @@ pub enum IndexTerms {
     Trigrams,
     /// The lexemes that the text has in the configuration of this name. Without one, the column is a `tsvector`.
     Lexemes(Option<String>),
+    /// The labels in the [key of a series](crate::series_key), each with its value.
+    Labels,
 }
 
 /// The indexes that a node is to have, and the order of its rows.

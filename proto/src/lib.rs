@@ -43,6 +43,7 @@ pub mod peer;
 pub mod protobuf;
 pub mod raw_bytes;
 pub mod scan;
+pub mod series_key;
 pub mod serving;
 pub mod shortcut;
 pub mod shuffle;
@@ -78,7 +79,8 @@ pub use peer::{Peer, PeerIdentity};
 pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
 pub use scan::key_list::KeyList;
 pub use scan::predicate::{
-    ColumnPredicate, JsonCondition, LastPoint, LexemeCondition, PredicateKind, SeriesSelector, TextCondition, ValueTest,
+    ColumnPredicate, JsonCondition, LabelCondition, LastPoint, LexemeCondition, PredicateKind, SeriesSelector,
+    TextCondition, ValueTest,
 };
 pub use scan::scalar::{Scalar, ScalarRef};
 pub use scan::shared::{ColumnMetadata, FilterRange, MetadataSink, NumberBounds, PartsMetadata, SharedScan};

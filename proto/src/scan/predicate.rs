@@ -98,6 +98,11 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
         None
     }
 
+    /// What an index can look up of a selector of PromQL.
+    fn labels(&self) -> &[LabelCondition] {
+        &[]
+    }
+
     /// `None` unless the values are keys of series, and the test is a selector of PromQL.
     fn selector(&self) -> Option<SeriesSelector<'_>> {
         None
@@ -140,6 +145,13 @@ pub struct LexemeCondition {
     /// As in [`crate::IndexTerms::Lexemes`].
     pub configuration: Option<String>,
     pub alternatives: Vec<Vec<String>>,
+}
+
+/// Every qualifying key of a series has the label with one of the `values`, unless the key is opaque.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LabelCondition {
+    pub name: String,
+    pub values: Vec<String>,
 }
 
 /// A condition that every qualifying `jsonb` value meets.

@@ -64,7 +64,7 @@ pub use crate::encodings::PAGE_ROWS;
 pub use address::Place;
 pub use columns::{comparable, storable};
 pub use dump::dump_segment;
-pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name};
+pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name, needs_index};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
 pub use nearest::{NearestRows, Split};
@@ -254,6 +254,10 @@ impl Segment {
 impl OpenSegment {
     pub fn open(vfs: &dyn Vfs, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {
         OpenSegment::of(Source::local(vfs, path, record)?, path, record)
+    }
+
+    pub fn has_indexes(&self) -> bool {
+        !self.indexes.lock().is_empty()
     }
 
     fn of(source: Source, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {

@@ -14,7 +14,7 @@ use crate::manifest::directory::{INDEXES_DIR, index_files};
 use crossbeam::channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use proto::{ColumnId, IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
-use segment::{PageIndex, Segment, build_index, index_file_name};
+use segment::{PageIndex, Segment, build_index, index_file_name, needs_index};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -177,7 +177,7 @@ impl Core {
         failed.retain(|_, retry| !watch.has_reached(Point::Time(*retry)));
         for segment in self.indexable(id).iter() {
             let (had, mut kept) = (segment.indexes.lock().clone(), Vec::new());
-            for key in keys.iter() {
+            for key in keys.iter().filter(|key| needs_index(&segment.record, key)) {
                 match had.iter().find(|index| index.key() == key) {
                     Some(index) if !index.is_damaged() => {
                         kept.push(Arc::clone(index));
@@ -234,7 +234,8 @@ impl Core {
 
     /// A segment with indexes is expected to serve lookups. It is loaded once it has them all.
     fn preload(&self, id: ReplicaId, segment: &Arc<Segment>) {
-        let wanted_count = self.indexing.wanted.lock().keys.get(&id).map(|keys| keys.len());
+        let keys = self.indexing.wanted.lock().keys.get(&id).cloned();
+        let wanted_count = keys.map(|keys| keys.iter().filter(|key| needs_index(&segment.record, key)).count());
         let is_complete = wanted_count == Some(segment.indexes.lock().len());
         if is_complete && segment.record.place.is_local() && self.cache.should_preload(&segment.record) {
             // The reader that needs a damaged page reports it.

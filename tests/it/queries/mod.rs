@@ -6,6 +6,7 @@ pub mod extensions;
 pub mod indexes;
 pub mod join_order;
 pub mod key_lists;
+pub mod labels;
 pub mod lookups;
 pub mod many_groups;
 pub mod metadata;

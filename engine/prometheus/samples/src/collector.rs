@@ -2,7 +2,7 @@
 
 use crate::account::Account;
 use crate::floats::{Floats, keep_last_of_each, milliseconds};
-use crate::key::{Members, labels_of_columns, labels_of_key};
+use crate::key::{labels_of_columns, labels_of_key};
 use crate::parts::{Part, in_pieces};
 use crate::task::{Identity, Listing};
 use crate::texts::Texts;
@@ -11,6 +11,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, TimestampMicrosecondType};
 use foldhash::{HashMap, HashSet};
 use promql::{Budget, Histogram, Labels, Leaf, NAME, Partial, STALE, Sample};
+use proto::series_key::Members;
 use proto::{Error, Result};
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! A row with a metric and an object of labels has the key of that label set, unless it comes with an opaque key, as by line protocol.
 //! Such keys may be all that tells rows apart. So they are kept, behind a prefix that puts them within the range of their metric.
 
-use crate::key::{Members, key_of, labels_of_columns};
+use crate::key::{key_of, labels_of_columns};
 use crate::{KEY, LABELS, METRIC};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray, StringBuilder};
 use arrow::compute::cast;
@@ -14,6 +14,7 @@ use definitions::TableDef;
 use definitions::series_key::{FUNCTION, SeriesKey};
 use foldhash::HashMap;
 use functions::scalar::Call;
+use proto::series_key::Members;
 use proto::{Error, Result};
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use functions::scalar::Function;
-use proto::{SeriesSelector, ValueTest, in_place};
+use proto::{LabelCondition, SeriesSelector, ValueTest, in_place};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -124,6 +124,10 @@ impl ValueTest for SampleFilter {
 
     fn skip_to(&self, key: &str) -> Option<String> {
         self.compiled.skip_to(key)
+    }
+
+    fn labels(&self) -> &[LabelCondition] {
+        self.compiled.listed_labels()
     }
 
     fn selector(&self) -> Option<SeriesSelector<'_>> {

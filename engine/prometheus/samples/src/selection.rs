@@ -1,11 +1,12 @@
 //! The series that a scan is for, and how they are recognized in stored texts.
 
-use crate::key::{Members, labels_of_columns};
+use crate::key::labels_of_columns;
 use crate::measurements::Measurement;
 use crate::task::Listing;
 use parking_lot::Mutex;
 use promql::{Comparison, Filter, Labels, Matcher, NAME, is_quickly_read};
-use proto::{Error, Result, in_place};
+use proto::series_key::Members;
+use proto::{Error, LabelCondition, Result, in_place};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -56,6 +57,8 @@ pub struct Compiled {
     labels: Vec<Condition>,
     /// How many of `labels` a series cannot meet without having the label.
     required_count: usize,
+    /// The required labels whose matchers list the values.
+    listed_labels: Vec<LabelCondition>,
     share: Option<Share>,
     listing: Option<Listing>,
     measurement: Option<Measurement>,
@@ -133,7 +136,17 @@ impl Compiled {
             labels.push(Condition { name, listed, is_required: !filter.matches_with(|_| ""), filter, equal_to });
         }
         let required_count = labels.iter().filter(|condition| condition.is_required).count();
-        Ok(Compiled { metric, labels, required_count, share, listing, measurement })
+        let listed =
+            labels.iter().filter(|condition| condition.is_required).filter_map(|Condition { name, filter, .. }| {
+                let values = filter.values_of(name)?.into_iter().map(str::to_owned).collect();
+                Some(LabelCondition { name: name.clone(), values })
+            });
+        let listed_labels = listed.collect();
+        Ok(Compiled { metric, labels, required_count, listed_labels, share, listing, measurement })
+    }
+
+    pub fn listed_labels(&self) -> &[LabelCondition] {
+        &self.listed_labels
     }
 
     /// The names that the metric can have, if the matchers list them.

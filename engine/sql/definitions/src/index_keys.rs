@@ -3,6 +3,8 @@
 //! Each column of an index gets filters of its own, over all rows, so indexes that share a column share its files. The time column
 //! and a hypertable's declared first sort column need none, because the smallest and largest value of each page find their rows. A
 //! unique key has filters even if the rows are sorted by it: absent keys need them, and so do segments from before the key.
+//!
+//! A table of Prometheus samples has an index of labels, which nobody creates or drops.
 
 use crate::{IndexDef, IndexItem, KeyDef, TableDef};
 use proto::{ColumnId, IndexKey, IndexTerms};
@@ -23,6 +25,8 @@ impl TableDef {
         for index in self.indexes.iter().filter(|index| is_wanted(index.oid)).chain(&computed) {
             keys.extend(index.items.iter().filter_map(|item| self.item_key(index, item)));
         }
+        let series = self.series_key().filter(|_| oid.is_none());
+        keys.extend(series.map(|series| IndexKey { column: series.key, terms: IndexTerms::Labels }));
         keys.into_iter().collect()
     }
 

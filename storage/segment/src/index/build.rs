@@ -2,16 +2,17 @@
 
 use super::bloom::{BLOCK_BYTES, block_of, blocks_for, insert};
 use super::file::{CRC_BYTES, Footer, STRIPE_PAGES_MAX, Stripe, index_file_name, is_sorted_key, line_crc};
+use super::labels::has_many_short_series;
 use super::terms::of_values;
 use crate::address::{Part, PartView};
 use crate::error::{Result, StorageError};
 use crate::projection::{Projection, ScanColumn};
-use crate::{OpenSegment, PAGE_ROWS, SegmentScan, Selection};
+use crate::{OpenSegment, PAGE_ROWS, SegmentRecord, SegmentScan, Selection};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use foldhash::HashSet;
-use proto::{CommitSeq, IndexKey, ReplicaId};
+use proto::{CommitSeq, IndexKey, IndexTerms, ReplicaId};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -21,6 +22,11 @@ use vfs::Vfs;
 const TERMS_MAX: usize = 1 << 20;
 
 type Sink<'a> = dyn FnMut(&[u8]) -> Result<()> + 'a;
+
+/// Whether the segment is to have a file for this key of its table.
+pub fn needs_index(record: &SegmentRecord, key: &IndexKey) -> bool {
+    key.terms != IndexTerms::Labels || has_many_short_series(record)
+}
 
 /// Passes the bytes of the index file to `sink`, piece by piece.
 ///

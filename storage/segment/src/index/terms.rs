@@ -3,7 +3,7 @@
 //! A scalar of JSON is hashed as `->>` gives it, seeded with the names that lead to it. Arrays add nothing to that path. So an index
 //! of one member and an index of all scalars both serve `->>` and `@>`.
 
-use super::grams;
+use super::{grams, labels};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
@@ -15,8 +15,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Scalars inside more objects and arrays are neither kept nor looked up.
 const DEPTH_MAX: usize = 8;
-/// A trigram index is not asked for more texts or patterns than this.
-const ALTERNATIVES_MAX: usize = 64;
+/// An index is not asked for more texts, patterns or sets of labels than this.
+pub(super) const ALTERNATIVES_MAX: usize = 64;
 
 /// A page can only have a matching row if its filter has any of the hashes, or all of one of the lists.
 pub(crate) enum Lookup {
@@ -54,6 +54,7 @@ impl Lookup {
                 let hashes = |all: &Vec<String>| all.iter().map(|lexeme| xxh3_64(lexeme.as_bytes())).collect();
                 Some(Lookup::All(wanted.alternatives.iter().map(hashes).collect()))
             }
+            (IndexTerms::Labels, PredicateKind::Test(test)) => labels::of_conditions(test.labels()).map(Lookup::All),
             (_, PredicateKind::Test(test)) => Lookup::of_json(terms, test.json()?),
             _ => None,
         }
@@ -73,8 +74,7 @@ impl Lookup {
     fn of_json(terms: &IndexTerms, condition: &JsonCondition) -> Option<Lookup> {
         let is_scalar = |text: &str| !text.starts_with(['{', '[']);
         match (terms, condition) {
-            (IndexTerms::Value | IndexTerms::Caseless | IndexTerms::Trigrams | IndexTerms::Lexemes(_), _) => None,
-            (_, JsonCondition::Member { path, texts }) => {
+            (IndexTerms::Member(_) | IndexTerms::Scalars, JsonCondition::Member { path, texts }) => {
                 let is_kept = match terms {
                     IndexTerms::Member(own) => own == path,
                     _ => path.len() <= DEPTH_MAX && texts.iter().all(|text| is_scalar(text)),
@@ -91,6 +91,7 @@ impl Lookup {
                 of_scalars(document, 0, 0, &mut |hash| hashes.push(hash));
                 Some(Lookup::All(vec![hashes]))
             }
+            _ => None,
         }
     }
 }
@@ -129,6 +130,10 @@ pub(super) fn of_values(terms: &IndexTerms, values: &ArrayRef, add: &mut impl Fn
             }
         }
         IndexTerms::Scalars => texts.for_each(|document| of_scalars(document, 0, 0, add)),
+        IndexTerms::Labels => {
+            let mut last = None;
+            texts.filter(|key| last.replace(*key) != Some(key)).for_each(|key| labels::of_key(key, add));
+        }
     }
     Some(())
 }

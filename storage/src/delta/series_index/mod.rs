@@ -5,7 +5,7 @@
 //! have to rewrite it.
 //!
 //! The newest rows are in the delta and in segments of short series. Each of these has all keys, and may have no directory. For them,
-//! queries build an index in memory of the metrics that they read.
+//! queries build an index in memory of the metrics that they read, unless a segment's index of labels leaves few of those rows.
 //!
 //! 1. The sealed keys of a metric are kept once for the whole chunk, in a dictionary. For each segment, `runs` tell where the rows
 //!    of each key are. After that, a `scan` decodes no keys.
@@ -104,6 +104,11 @@ impl Selector {
             has_one_metric,
             is_listing,
         })
+    }
+
+    fn key_predicates(&self) -> Vec<ColumnPredicate> {
+        let test = ColumnPredicate { column: self.key.id, kind: PredicateKind::Test(Arc::clone(&self.test)) };
+        self.ranges.iter().cloned().chain([test]).collect()
     }
 
     fn has_long_series(&self, segment: &SegmentRecord) -> bool {

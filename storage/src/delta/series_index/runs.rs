@@ -15,6 +15,8 @@ use wal::error::Result;
 
 /// The keys of one metric may take one part in so many of the cache's largest entry.
 const DICTIONARY_PART: usize = 3;
+/// Runs are not worth reading if an index of labels leaves at most one in so many of the metric's rows.
+const NARROW_PART: usize = 4;
 
 /// Neighbouring rows with the same key.
 #[derive(Clone, Copy)]
@@ -35,7 +37,7 @@ pub(super) struct Runs {
 struct TooManyKeys;
 
 impl Selector {
-    /// Also returns the dictionary of their codes. `None` if that has no room.
+    /// Also returns the dictionary of their codes. `None` if that has no room, or if the segment is quick to scan without them.
     pub(super) fn runs(
         &self,
         segment: &Arc<OpenSegment>,
@@ -52,7 +54,7 @@ impl Selector {
         if let Some(runs) = known.filter(|runs| std::ptr::eq(runs.keys.as_ptr(), Arc::as_ptr(&keys))) {
             return Ok(Some((runs, keys)));
         }
-        if cache.get::<TooManyKeys>(name, subject).is_some() {
+        if cache.get::<TooManyKeys>(name, subject).is_some() || self.is_narrow(segment)? {
             return Ok(None);
         }
         let Some(runs) = in_place::blocking(|| self.read_runs(segment, &keys, tally))? else {
@@ -65,6 +67,14 @@ impl Selector {
         cache.put(name, subject, &runs, size_of_val(&runs.runs[..]));
         cache.put(name, Subject::Chunk, &keys, keys.bytes());
         Ok(Some((runs, keys)))
+    }
+
+    fn is_narrow(&self, segment: &Arc<OpenSegment>) -> Result<bool> {
+        if self.test.labels().is_empty() || !segment.has_indexes() {
+            return Ok(false);
+        }
+        let all = selected_pages(segment, &self.ranges)?.rows_count();
+        Ok(selected_pages(segment, &self.key_predicates())?.rows_count() * NARROW_PART <= all)
     }
 
     fn read_runs(

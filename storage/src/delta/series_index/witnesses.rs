@@ -8,7 +8,7 @@ use super::{Listed, Selector, position_column};
 use crate::delta::integers;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{Int64Type, UInt32Type};
-use proto::{ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, in_place};
+use proto::{CommitSeq, PredicateKind, Scalar, ScanTally, in_place};
 use segment::address::{Part, PartView};
 use segment::projection::Projection;
 use segment::{OpenSegment, READ_ROWS, SegmentScan, selected_pages};
@@ -115,8 +115,7 @@ impl Selector {
         tally: &Arc<ScanTally>,
     ) -> Result<SegmentScan> {
         let view = PartView::whole(self.chunk, Part::segment(segment.record.number));
-        let mut predicates = self.ranges.clone();
-        predicates.push(ColumnPredicate { column: self.key.id, kind: PredicateKind::Test(Arc::clone(&self.test)) });
+        let predicates = self.key_predicates();
         let (selection, tally) = (selected_pages(segment, &predicates)?, Arc::clone(tally));
         SegmentScan::of(Arc::clone(segment), view, projection, &predicates, selection, CommitSeq::MAX, READ_ROWS, tally)
             .map(SegmentScan::uncached)

@@ -26,8 +26,8 @@ use functions::internal::in_set::InSet;
 use functions::text::padding::WITHOUT_BLANKS;
 use lowering::routine::RoutineFunction;
 use proto::{
-    ColumnId, ColumnPredicate, JsonCondition, LexemeCondition, PredicateKind, Scalar, SeriesSelector, TextCondition,
-    ValueTest,
+    ColumnId, ColumnPredicate, JsonCondition, LabelCondition, LexemeCondition, PredicateKind, Scalar, SeriesSelector,
+    TextCondition, ValueTest,
 };
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
@@ -242,6 +242,10 @@ impl ValueTest for Condition {
 
     fn skip_to(&self, text: &str) -> Option<String> {
         self.selector.as_ref()?.skip_to(text)
+    }
+
+    fn labels(&self) -> &[LabelCondition] {
+        self.selector.as_deref().map_or(&[], Compiled::listed_labels)
     }
 
     fn selector(&self) -> Option<SeriesSelector<'_>> {
