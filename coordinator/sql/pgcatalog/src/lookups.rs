@@ -315,7 +315,7 @@ impl<'a> Search<'a> {
                 self.objects.extend(state.domains_with(Tag::PartName(name)).map(|domain| domain.oid));
                 self.relations(meaning, Tag::Name(name));
                 self.objects.extend(state.types_with(Tag::Name(name)).map(|own| own.ty.oid));
-                state.tables_with(Tag::PartName(name)).for_each(|table| self.relation(meaning, table.id));
+                self.relations(meaning, Tag::PartName(name));
             }
         }
     }

@@ -33,6 +33,7 @@ CREATE TABLE other.part_2 PARTITION OF parts DEFAULT;
 CREATE PUBLICATION shared FOR TABLE sites WHERE (id > 0), parts, TABLES IN SCHEMA other;
 COMMENT ON PUBLICATION shared IS 'with the office';
 CREATE VIEW placed AS SELECT name, n FROM t_main JOIN sites ON site = sites.id;
+CREATE TRIGGER kept_view INSTEAD OF INSERT ON placed FOR EACH ROW EXECUTE FUNCTION keep();
 CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM placed;
 CREATE TABLE readings (time timestamptz NOT NULL, device integer, value float8 DEFAULT 0);
 SELECT create_hypertable('readings', 'time', 'device', 2);

@@ -94,6 +94,7 @@ impl CatalogState {
             self.tables.next_name(part),
             self.tables.next_name(Tag::ChunkStem(start)),
             self.views.next_name(name),
+            self.views.next_name(part),
             self.sequences.next_name(name),
             self.enums.next_name(name),
             self.domains.next_name(name),

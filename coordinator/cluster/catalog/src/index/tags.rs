@@ -63,7 +63,11 @@ impl Tagged for ViewDef {
     fn tags(&self, _: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         used(self.query.dependencies(), add);
-        self.triggers.iter().flat_map(|trigger| [Tag::Oid(trigger.oid), Tag::Uses(trigger.function)]).for_each(add);
+        for trigger in &self.triggers {
+            add(Tag::Oid(trigger.oid));
+            add(Tag::PartName(&trigger.name));
+            add(Tag::Uses(trigger.function));
+        }
     }
 }
 
