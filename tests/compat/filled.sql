@@ -362,8 +362,8 @@ INSERT INTO lax_owners VALUES (1);
 INSERT INTO lax_pets VALUES (1);
 ALTER TABLE lax_owners DISABLE TRIGGER ALL;
 ALTER TABLE lax_pets DISABLE TRIGGER ALL;
-CREATE FUNCTION lax_writes() RETURNS text LANGUAGE plpgsql AS $$ BEGIN DELETE FROM public.lax_owners; INSERT INTO public.lax_pets VALUES (2);
-    RAISE '%', ARRAY(SELECT owner FROM public.lax_pets ORDER BY 1); EXCEPTION WHEN raise_exception THEN RETURN SQLERRM; END $$;
+CREATE FUNCTION lax_writes() RETURNS text LANGUAGE plpgsql AS $$ BEGIN DELETE FROM public.lax_owners; INSERT INTO public.lax_pets VALUES (2); RAISE '%',
+    ARRAY(SELECT owner FROM public.lax_pets ORDER BY 1); EXCEPTION WHEN raise_exception THEN RETURN SQLERRM; END $$;
 -- Collations of a column, a domain and a view.
 -- > SELECT name, swedish < 'Z', (SELECT last FROM last_town) FROM towns ORDER BY name
 CREATE DOMAIN swedish_word AS text COLLATE "sv-x-icu";
@@ -409,3 +409,10 @@ SELECT create_hypertable('water', 'time');
 INSERT INTO water SELECT '2024-01-01', n, n FROM generate_series(1, 9) n;
 SELECT add_dimension('water', by_hash('meter', 2));
 INSERT INTO water SELECT '2024-02-01', n, 10 * n FROM generate_series(1, 9) n;
+-- Samples with keys, whose segment gets an index of labels.
+-- > SELECT _series, value FROM scrapes WHERE labels ->> 'instance' = 'h7'
+CREATE TABLE scrapes (time timestamptz, metric text, labels jsonb, value float8, _series text,
+    PRIMARY KEY (_series, time), CONSTRAINT series_key CHECK (is_prometheus_series(_series, metric, labels)));
+SELECT create_distributed_hypertable('scrapes', 'time', '_series', 1);
+INSERT INTO scrapes SELECT '2024-01-01', 'up', jsonb_build_object('instance', 'h' || n), n FROM generate_series(1, 9) n;
+SELECT reorder_chunk(c) FROM show_chunks('scrapes') c;

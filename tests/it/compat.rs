@@ -31,6 +31,7 @@
 //! | `5f96ad8` | binary log entries, the cluster version, the list of servers |
 //! | `6f80fe4` | reserved ids, rules, holds, publications, slots; tiered segments and packed removals (node format 6) |
 //! | `0b99137` | dropped chunks, converted columns, grown row types, reminders of paused jobs |
+//! | `7984474` | finished rows, collations, text search, triggers of views, shapes, vectors, late space columns; 0.5.0 |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -54,12 +55,15 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 /// The commits that changed a format. The first is also the first release.
-const FORMATS: [&str; 20] = [
+const FORMATS: [&str; 21] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
     "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8", "6f80fe4", "0b99137",
+    "7984474",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
+/// Earlier clusters keep reporting PostgreSQL 15.
+const FIRST_AS_POSTGRES_18: usize = 20;
 const NEWEST: usize = FORMATS.len() - 1;
 
 const SECOND_RELEASE: &str = "ab3e325";
@@ -216,7 +220,8 @@ async fn opens_whole(shape: Shape, commits: &[&str]) {
         let session = cluster.connect_after_recovery().await;
         check_written(&session, release).await;
         let versions = "SELECT current_setting('server_version'), current_setting('seriatim.timescaledb_version')";
-        assert_eq!(session.lines(versions).await, ["15.18|2.13.1"], "{release}");
+        let expected = if FORMATS[FIRST_AS_POSTGRES_18..].contains(&release) { "18.6|2.28.3" } else { "15.18|2.13.1" };
+        assert_eq!(session.lines(versions).await, [expected], "{release}");
         if release == FORMATS[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
         }
