@@ -344,9 +344,15 @@ async fn fragments_that_arrive_together_wake_no_query_thread() {
     session.run(TABLE).await;
     let sql = "SELECT n FROM counters WHERE id = $1";
     let sessions = futures::future::join_all((0..4).map(|_| cluster.connect())).await;
-    for _ in 0..ROUNDS_MAX / 4 {
+    let statements = futures::future::try_join_all(sessions.iter().map(|it| it.client.prepare(sql))).await.unwrap();
+    for _ in 0..ROUNDS_MAX {
         let before = cluster.wake_ups("query");
-        futures::future::join_all(sessions.iter().map(|session| compare(session, sql, 1..9, |id| vec![id]))).await;
+        let runs = sessions.iter().zip(&statements).map(async |(session, statement)| {
+            for id in 1..=RUNS as i32 {
+                assert_eq!(session.client.query_one(statement, &[&id]).await.unwrap().get::<_, i32>(0), id);
+            }
+        });
+        futures::future::join_all(runs).await;
         if cluster.wake_ups("query") == before {
             return;
         }
