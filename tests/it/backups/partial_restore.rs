@@ -116,6 +116,24 @@ async fn a_database_comes_back_beside_its_original() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_table_writes_to_all_nodes_of_a_larger_cluster() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, mut target) = (dir.path().to_str().unwrap(), Cluster::start(Shape::Processes).await);
+    let table = "CREATE TABLE t (time timestamptz NOT NULL, device integer);
+        SELECT create_distributed_hypertable('t', 'time', 'device');
+        INSERT INTO t SELECT '2024-01-01', generate_series(1, 100)";
+    source.connect().await.run(table).await;
+    run(&source, &[], &["backup", place]).unwrap();
+    target.add_node().await;
+    run(&target, &[], &["restore", place, "--table", "t"]).unwrap();
+    let session = target.connect().await;
+    session.run("INSERT INTO t SELECT '2025-01-01', generate_series(1, 100)").await;
+    let nodes = "SELECT count(DISTINCT data_nodes) FROM timescaledb_information.chunks GROUP BY range_start ORDER BY range_start";
+    assert_eq!(session.lines(nodes).await, ["2", "3"]);
+    assert_eq!(session.number("SELECT count(*) FROM t WHERE device = 7").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_table_brings_its_composite_types_and_domains() {
     let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
     let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);
