@@ -3,7 +3,7 @@
 
 use super::dependents::Object;
 use crate::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, errors};
-use definitions::partition::{Bound, KeyItem, Partition};
+use definitions::partition::{Bound, Partition};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, Demand, ForeignKeyDef, KeyDef, KeyKind, TableChunks, TableDef};
 use proto::metrics::METRICS;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -369,9 +369,9 @@ fn has_own_rules(table: &TableDef) -> bool {
 fn check_key(table: &TableDef, key: &KeyDef) -> Result<()> {
     let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
     for item in table.partition.scheme.iter().flat_map(|scheme| &scheme.key) {
-        let (text, detail) = match item {
-            KeyItem::Column(id) if key.columns.contains(id) => continue,
-            KeyItem::Column(_) => (
+        let (text, detail) = match item.column() {
+            Some(id) if key.columns.contains(&id) => continue,
+            Some(_) => (
                 "unique constraint on partitioned table must include all partitioning columns".to_owned(),
                 format!(
                     "{kind} constraint on table \"{}\" lacks column \"{}\" which is part of the partition key.",
@@ -379,7 +379,7 @@ fn check_key(table: &TableDef, key: &KeyDef) -> Result<()> {
                     item.label(table)
                 ),
             ),
-            KeyItem::Expression(_) => (
+            None => (
                 format!("unsupported {kind} constraint with partition key definition"),
                 format!("{kind} constraints cannot be used when partition keys include expressions."),
             ),

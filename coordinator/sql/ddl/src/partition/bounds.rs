@@ -8,9 +8,10 @@ use binder::Definition;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
+use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec, QualifiedName};
 use tree::ExprKind;
 use types::{Collation, PgType};
 
@@ -38,14 +39,14 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
         let mut item = key_item(session, table, bare).await.map_err(|error| written.location.mark(error))?;
         let ty = item.ty(table);
         if strategy == Strategy::Range && ty.is_collatable() {
-            let is_inherited = has_linguistic_part(table, &item)?;
-            if collation.map_or(is_inherited, |own| own.is_linguistic()) {
+            if collation.is_some_and(Collation::is_linguistic) {
                 return Err(Error::unsupported("range partitioning by a text in the collation of a language")
                     .hint("Write COLLATE \"C\" after the key, so that the bounds are compared by their bytes."));
             }
             // A dump must repeat the clause.
-            if is_inherited {
-                item = key_item(session, table, written).await?;
+            if has_linguistic_part(table, &item)? {
+                let clause = if collation.is_some() { written.clone() } else { by_bytes(session, written) };
+                item = key_item(session, table, &clause).await?;
             }
         }
         if ty == PgType::Json {
@@ -64,6 +65,14 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     }
     table.partition.scheme = Some(Arc::new(scheme));
     Ok(())
+}
+
+/// Adds `COLLATE "C"`, with a warning. Earlier releases accept such a key, because they ignore the collations of columns.
+fn by_bytes(session: &mut dyn Context, key: &Expr) -> Expr {
+    let text = "the bounds of the partitions are compared by their bytes, not in the collation of the key";
+    session.notice(Notice::warning(SqlState::WARNING, text).hint("Write COLLATE \"C\" after the key."));
+    let collation = QualifiedName::of(&["C"]);
+    Expr::new(ast::ExprKind::CollateClause { arg: Box::new(key.clone()), collation }, key.location)
 }
 
 /// Whether the key reads a column with the collation of a language, or names such a collation.

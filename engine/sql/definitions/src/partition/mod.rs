@@ -150,6 +150,17 @@ impl KeyItem {
         ty.unwrap_or(PgType::Unknown)
     }
 
+    /// The column whose value it is, also under a COLLATE clause.
+    pub fn column(&self) -> Option<ColumnId> {
+        match self {
+            KeyItem::Column(id) => Some(*id),
+            KeyItem::Expression(stored) => match stored.expr().ok()?.as_collation_call(tree::COLLATE)?.0.kind {
+                tree::ExprKind::Parameter(at) => Some(stored.columns()[at].id),
+                _ => None,
+            },
+        }
+    }
+
     /// As a message shows it.
     pub fn label(&self, table: &TableDef) -> String {
         let name = |id| table.column_by_id(id).map(|column| column.name.clone());
