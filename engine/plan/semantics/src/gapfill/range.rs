@@ -44,13 +44,17 @@ pub fn is_simple(expr: &Expr) -> bool {
     is_bound(expr) && !expr.contains_scalar_subquery()
 }
 
-/// Start and finish may also depend on subqueries that run once.
+/// Start and finish may also depend on subqueries that run once, and on the clock when the run begins.
 pub fn is_bound(expr: &Expr) -> bool {
     use Expr::{AggregateFunction, Exists, InSubquery, OuterReferenceColumn, WindowFunction};
     let needs_rows = |part: &Expr| {
         matches!(part, Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | AggregateFunction(_) | WindowFunction(_))
     };
-    !expr.is_volatile() && !expr.any_column_refs() && !has_part(expr, needs_rows)
+    let varies = |part: &Expr| match part {
+        Expr::ScalarFunction(call) if call.name() == "clock_timestamp" => false,
+        _ => part.is_volatile_node(),
+    };
+    !expr.any_column_refs() && !has_part(expr, |part| varies(part) || needs_rows(part))
 }
 
 pub fn is_null(expr: &Expr) -> bool {

@@ -139,6 +139,16 @@ impl Binder<'_> {
         self.cast(now, &ty.limited(limits))
     }
 
+    /// Puts `statement_timestamp()` in the place of `clock_timestamp()`, for a condition that is computed several times.
+    pub(crate) fn stop_clock(&mut self, expr: &mut Expr) -> Result<()> {
+        expr.rewrite(&mut |part| {
+            if matches!(&part.kind, ExprKind::Call(call) if call.function.implementation == "clock_timestamp") {
+                *part = self.call_by_name("statement_timestamp", Vec::new())?;
+            }
+            Ok(true)
+        })
+    }
+
     /// `array_fill(x, ARRAY[2, 3])` is `array_fill(array_fill(x, ARRAY[3]), ARRAY[2])`, since dimensions are part of a type.
     fn filled(&mut self, value: Expr, lengths: Expr) -> Result<Expr> {
         let ExprKind::Array(each) = lengths.kind else { unreachable!("it was looked at") };

@@ -44,8 +44,9 @@ impl Binder<'_> {
     fn merge_clause(&mut self, written: &ast::MergeWhenClause, target: &mut Target) -> Result<MergeClause> {
         let mut conditions = vec![target.bound.address[0].read().is(Test::Null, written.matched)];
         if let Some(predicate) = &written.condition {
-            let predicate = self.in_clause(Clause::MergeWhen, |binder| binder.condition("WHEN", predicate))?;
+            let mut predicate = self.in_clause(Clause::MergeWhen, |binder| binder.condition("WHEN", predicate))?;
             // It is computed anew for each column.
+            self.stop_clock(&mut predicate)?;
             if predicate.volatility() == Volatility::Volatile {
                 return Err(Error::unsupported("a volatile function in the condition of a WHEN clause")
                     .hint("Call the function in the query after USING, and test its column."));

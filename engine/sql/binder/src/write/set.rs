@@ -271,6 +271,9 @@ impl Binder<'_> {
     fn each_column(&mut self, written: &ast::SelectStmt) -> Result<Vec<Expr>> {
         let mut query = self.query(written)?;
         if query.columns.len() > 1 {
+            if is_choice_volatile(&query) {
+                query.expressions_mut().into_iter().try_for_each(|expr| self.stop_clock(expr))?;
+            }
             make_repeatable(&mut query)?;
         }
         let column = |at: usize| {
@@ -349,15 +352,18 @@ pub(super) fn default_element() -> Error {
         .hint("Write the value of the element, or set the whole column to DEFAULT.")
 }
 
-/// Breaks the ties among which a LIMIT or DISTINCT ON chooses. Only the value of a column itself may differ from run to run.
-fn make_repeatable(query: &mut Query) -> Result<()> {
+/// Whether more than the values of its columns may differ from run to run.
+fn is_choice_volatile(query: &Query) -> bool {
     let is_volatile = |expr: &&Expr| expr.volatility() == Volatility::Volatile;
-    let (shown, distinct) = match &query.body {
-        Body::Select(select) => (&select.outputs[..query.columns.len()], &select.distinct),
-        Body::Values(_) | Body::SetOperation(_) => (&[][..], &Distinct::No),
-    };
+    let shown = if let Body::Select(select) = &query.body { &select.outputs[..query.columns.len()] } else { &[] };
     let shown_count = shown.iter().map(|output| &output.value).filter(is_volatile).count();
-    if query.expressions().into_iter().filter(is_volatile).count() > shown_count {
+    query.expressions().into_iter().filter(is_volatile).count() > shown_count
+}
+
+/// Breaks the ties among which a LIMIT or DISTINCT ON chooses.
+fn make_repeatable(query: &mut Query) -> Result<()> {
+    let distinct = if let Body::Select(select) = &query.body { &select.distinct } else { &Distinct::No };
+    if is_choice_volatile(query) {
         return Err(Error::unsupported("a volatile function that chooses the row of a multiple-column UPDATE")
             .hint("Move the subquery into the FROM of the UPDATE, and assign its columns."));
     }
