@@ -92,7 +92,8 @@ fn numeric(symbol: &str, function: &str, left: Value, right: Value, context: &Co
             Operator::Modulo => may_fold_to(&right, ScalarValue::new_one, context),
             _ => false,
         };
-        if loses_scale {
+        // The columns that a continuous aggregate stores depend on the operator.
+        if loses_scale && !context.defines_aggregate() {
             let decimal = BinaryTypeCoercer::new(&left_type, &op, &right_type).get_result_type()?;
             return reshape(Value::call(function, vec![left, right])?, &decimal);
         }

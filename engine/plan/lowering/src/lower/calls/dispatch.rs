@@ -17,6 +17,11 @@ use types::PgType;
 
 /// `args` are the lowered arguments of `call`, and `ty` is its type.
 pub(crate) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    // An aggregate of release 0.4.0 was laid out with `now()` for both.
+    if matches!(call.function.implementation, "clock_timestamp" | "statement_timestamp") && context.defines_aggregate()
+    {
+        return registered("now", args, ty, context);
+    }
     if let Some(target) = routines::target(call) {
         return host::value(target, args, ty);
     }
