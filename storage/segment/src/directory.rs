@@ -1,7 +1,7 @@
 //! Reads a segment's directory of series, which `series` describes: its footer, and then only the columns that are wanted. They
 //! are kept decoded.
 
-use super::blocks::Excerpt;
+use super::blocks::{BLOCK_BYTES, Excerpt};
 use super::columns::restore;
 use super::page_cache::{CachedPage, SegmentPages};
 use super::series_search::Series;
@@ -25,15 +25,16 @@ use std::sync::atomic::Ordering;
 const END_BYTES: usize = 8;
 /// The footer of a narrow table is no longer, and takes one read.
 const FOOTER_GUESS_BYTES: u64 = 2 << 10;
-/// A smaller directory costs no more than the pages of a few rows.
-const LARGE_BYTES_MIN: u64 = 64 << 10;
+/// A directory saves a reader of few rows about this part of what it costs to load.
+pub(super) const SEARCHES_PER_LOAD: u32 = 8;
 
 impl OpenSegment {
-    /// Whether to look for series in the directory, once statistics have left so many rows. The first reader of a page or two
-    /// searches those, because the segment may be closed again before a second one comes.
+    /// Whether to look for series in the directory, once statistics have left so many rows. The first readers of a page or two
+    /// search those, because most segments of a long history are closed again before their directory has paid off.
     pub(super) fn is_worth_directory(&self, rows_count: usize) -> bool {
-        let is_small = || series::place(self.parquet()).is_none_or(|place| place.end - place.start < LARGE_BYTES_MIN);
-        rows_count > 0 && (self.was_searched.swap(true, Ordering::Relaxed) || rows_count > 2 * PAGE_ROWS || is_small())
+        let is_small = || series::place(self.parquet()).is_none_or(|place| place.end - place.start <= BLOCK_BYTES);
+        let is_popular = || self.searches_count.fetch_add(1, Ordering::Relaxed) >= SEARCHES_PER_LOAD;
+        rows_count > 0 && (self.series.get().is_some() || rows_count > 2 * PAGE_ROWS || is_popular() || is_small())
     }
 
     /// The keys of the series, if there is a directory and a predicate is about them.

@@ -14,7 +14,8 @@
 //! - `series` puts a directory of the series between row groups and page index, and `directory` reads it,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
-//! `index` keeps Bloom filters of its pages in other files. `keys` compares unique keys, and makes the predicates that find them.
+//! `footer` reads its metadata. `index` keeps Bloom filters of its pages in other files.
+//! `keys` compares unique keys, and makes the predicates that find them.
 //! `profile` describes its series for compaction, and `ranges` its values for readers that have not opened it.
 //! `nearest` finds the rows of a series at a moment. `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
 //!
@@ -38,6 +39,7 @@ mod dictionary;
 mod directory;
 mod dump;
 mod encode;
+mod footer;
 mod index;
 mod matching;
 mod metadata;
@@ -85,14 +87,14 @@ pub use write::{SegmentRows, Seqs, write, write_in};
 use crate::error::{Result, StorageError};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field};
-use blocks::{Excerpt, Source, VerifiedFile};
+use blocks::{Source, VerifiedFile};
 use bytes::Bytes;
 use columns::StoredColumn;
 use page_cache::{PageCache, SegmentPages};
 use parking_lot::Mutex;
-use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
+use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::errors::ParquetError;
-use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use proto::bucket::Objects;
 use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, budget, in_place};
 use serde::{Deserialize, Serialize};
@@ -100,7 +102,7 @@ use series_search::Series;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, OnceLock, Weak};
 use vfs::Vfs;
 use wal::error;
@@ -199,7 +201,8 @@ pub struct OpenSegment {
     pages: Option<SegmentPages>,
     /// Read by the first who asks for a series.
     series: OnceLock<Arc<Series>>,
-    was_searched: AtomicBool,
+    /// How often a scan has done without it.
+    searches_count: AtomicU32,
     /// Dictionaries of texts by row group and column: each read by the first who asks for it.
     dictionaries: Mutex<HashMap<(usize, usize), ArrayRef>>,
 }
@@ -262,17 +265,8 @@ impl OpenSegment {
 
     fn of(source: Source, path: &Path, record: &SegmentRecord) -> Result<OpenSegment> {
         let (mut file, tail) = VerifiedFile::open(source, path, record)?;
-        let mut reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
-        let excerpt = Excerpt { length: record.bytes, parts: vec![(record.tail_offset, tail.clone())] };
-        let parsed = reader.try_parse(&excerpt).and_then(|()| reader.finish());
-        let metadata = parsed.map_err(|error| parquet_error(path, error))?;
-        file.set_checksums(&metadata, &tail)?;
-        let pages = pages::check_index(&metadata);
-        pages.map_err(|reason| StorageError::damaged(path, record.tail_offset, reason))?;
-        let failed = |error| parquet_error(path, error);
-        let told = ArrowReaderMetadata::try_new(Arc::new(metadata), ArrowReaderOptions::new()).map_err(failed)?;
-        let stored = ArrowReaderOptions::new().with_schema(Arc::new(columns::stored_schema(told.schema())));
-        let metadata = ArrowReaderMetadata::try_new(Arc::clone(told.metadata()), stored).map_err(failed)?;
+        let metadata = footer::read(tail.clone(), record).map_err(|error| parquet_error(path, error))?;
+        file.set_checksums(metadata.metadata(), &tail)?;
         let columns = metadata.schema().fields().iter().map(|field| StoredColumn::of(field));
         let columns = columns.collect::<Result<Vec<_>, _>>();
         let columns = columns.map_err(|reason| StorageError::damaged(path, record.tail_offset, reason))?;
@@ -289,7 +283,7 @@ impl OpenSegment {
             columns,
             group_starts,
             series,
-            was_searched: AtomicBool::new(false),
+            searches_count: AtomicU32::new(0),
             dictionaries,
         })
     }

@@ -26,7 +26,6 @@ use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder};
 use arrow::datatypes::{DataType, TimeUnit};
 use parquet::basic::{Encoding, Type};
-use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -217,7 +216,7 @@ impl ColumnPages {
         let group_start = segment.group_starts[number];
         let group_end = group_start + segment.parquet().row_group(number).num_rows() as u32;
         let offsets = segment.parquet().page_index().and_then(|index| index.page_locations(number, self.leaf));
-        let offsets = offsets.ok_or_else(|| self.damaged("the page index misses a column"))?;
+        let offsets = offsets.ok_or_else(|| self.damaged("the page index of a column is missing or wrong"))?;
         let first_row =
             |page: usize| offsets.get(page).map_or(group_end, |location| group_start + location.first_row_index as u32);
         let page = offsets.partition_point(|location| group_start + location.first_row_index as u32 <= row);
@@ -327,28 +326,6 @@ impl ColumnPages {
     fn damaged(&self, reason: impl Into<String>) -> StorageError {
         StorageError::damaged(self.segment.path(), 0, reason.into())
     }
-}
-
-/// Whether the page index has the shape that readers rely on: in each row group the pages of a column follow each other
-/// from the first row on, and bounds are told of as many as there are.
-///
-/// # Errors
-/// What is wrong with it.
-pub(super) fn check_index(metadata: &ParquetMetaData) -> Decoded<()> {
-    let Some(index) = metadata.page_index().filter(|index| index.is_complete()) else { return Ok(()) };
-    for (number, group) in metadata.row_groups().iter().enumerate() {
-        for leaf in 0..group.num_columns() {
-            let Some(pages) = index.page_locations(number, leaf) else { continue };
-            let starts = pages.iter().map(|page| page.first_row_index).collect::<Vec<_>>();
-            let follow = starts.first() == Some(&0) && starts.is_sorted() && starts.last() < Some(&group.num_rows());
-            let bounds = index.column_index(number, leaf);
-            let told = bounds.is_none_or(|bounds| bounds.num_pages() == starts.len() as u64);
-            if !follow || !told {
-                return Err(format!("the page index is wrong about column {leaf} of row group {number}"));
-            }
-        }
-    }
-    Ok(())
 }
 
 fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {

@@ -28,6 +28,7 @@ use std::sync::Arc;
 /// # Errors
 /// `Damaged`, with the column and the row group or page whose statistics are wrong; the disk's.
 pub fn check_statistics(segment: &Arc<OpenSegment>) -> Result<()> {
+    crate::footer::check_index(segment.parquet()).map_err(|reason| wrong(segment, reason))?;
     for group in 0..segment.parquet().num_row_groups() {
         check_sorting(segment, group).map_err(|reason| wrong(segment, reason))?;
         for column in 0..segment.columns.len() {

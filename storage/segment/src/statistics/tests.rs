@@ -1,9 +1,11 @@
 //! Statistics that lie, one way at a time, and honest ones of every kind of column.
 
-use super::super::{SegmentRecord, SegmentRows, same_seq, write};
+use super::super::{SegmentRecord, SegmentRows, SegmentScan, same_seq, write};
 use super::*;
+use crate::address::{Part, PartView};
+use crate::projection::{Projection, ScanColumn};
 use arrow::array::*;
-use arrow::datatypes::{Field, IntervalMonthDayNano, Schema};
+use arrow::datatypes::{Field, Int64Type, IntervalMonthDayNano, Schema};
 use parquet::data_type::ByteArray;
 use parquet::file::metadata::page_index::{PageIndex, PageIndexProvider};
 use parquet::file::metadata::{
@@ -13,7 +15,7 @@ use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 use parquet::file::writer::TrackedWrite;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, TableId};
+use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, TableId};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use vfs::{SimVfs, Vfs};
@@ -221,7 +223,19 @@ fn pages_say(left_out: bool, first_rows: [i64; 3]) -> Result<(), String> {
         index.try_put_offset_index(offsets, 0, 1).unwrap();
         builder.set_page_index(Some(Arc::new(index.build()))).build()
     });
-    OpenSegment::open(&vfs, &sealed.1, &record).map(drop).map_err(|error| error.to_string())
+    // The largest value is in every page.
+    let (segment, id) = (Arc::new(OpenSegment::open(&vfs, &sealed.1, &record).unwrap()), ColumnId(2));
+    let projection = Projection::new(vec![ScanColumn { id, field: segment.field(id).unwrap(), missing: None }]);
+    let largest = [ColumnPredicate { column: id, kind: PredicateKind::one_of([Scalar::Int(508)]) }];
+    let view = PartView::whole(ReplicaId(1), Part::segment(7));
+    let scan = SegmentScan::new(segment, view, projection, &largest, CommitSeq::MAX, ROW_GROUP_ROWS).unwrap();
+    match scan.map(|batch| Ok(batch?.num_rows())).sum::<Result<usize>>() {
+        Ok(count) => {
+            assert_eq!(count, columns()[1].1.as_primitive::<Int64Type>().iter().filter(|it| *it == Some(508)).count());
+        }
+        Err(error) => assert!(!left_out && matches!(error, StorageError::Damaged { .. }), "{error}"),
+    }
+    checked(&vfs, &sealed.1, &record)
 }
 
 #[test]

@@ -116,7 +116,8 @@ fn the_first_read_of_a_series_takes_a_fraction_of_many_long_keys() {
     // The keys cannot be stored in less than 16 bytes each.
     let first_bytes = read(3000);
     assert!(first_bytes < 8000 * 16 * 3 / 4, "{first_bytes}");
-    assert!(read(3001) > 8000 * 12, "the second reader takes the directory");
+    assert!((1..directory::SEARCHES_PER_LOAD).all(|_| read(3001) == 0), "the pages are cached");
+    assert!(read(3001) > 8000 * 12, "many readers are worth the directory");
 }
 
 #[test]

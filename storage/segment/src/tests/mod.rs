@@ -349,8 +349,9 @@ fn the_directory_is_read_for_who_asks_for_a_series() {
         prune::select(&segment, &input, &[ColumnPredicate { column: ColumnId(column), kind }]).unwrap();
         segment.series.get().is_some()
     };
-    assert!(!select(2, Scalar::Int(30)), "times tell no series");
-    assert!(select(1, Scalar::Text("host_0".to_owned())));
+    let searches = || 0..=directory::SEARCHES_PER_LOAD;
+    assert!(!searches().any(|_| select(2, Scalar::Int(30))), "times tell no series");
+    assert!(searches().any(|_| select(1, Scalar::Text("host_0".to_owned()))));
 }
 
 #[test]
