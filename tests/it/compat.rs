@@ -289,6 +289,27 @@ async fn a_range_type_of_an_earlier_release_gets_its_multirange_type() {
     assert_eq!(session.lines(united).await, ["{[06:00:00,14:00:00]}|hours_multirange1"]);
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_revert_and_a_newer_backup_need_the_finalized_upgrade() {
+    let dir = unpack(LATER_RELEASES[2], "embedded");
+    let tier = tier_dir_flag(dir.path());
+    let cluster = Cluster::adopt(Shape::Embedded, dir, &[], tier.as_deref().as_slice(), PASSWORD).await;
+    let session = cluster.connect_after_recovery().await;
+    session.run("CREATE TABLE prices (n int); INSERT INTO prices VALUES (1), (2)").await;
+    session.run("DELETE FROM prices WHERE n = 1").await;
+    let position = session.value("SELECT lsn FROM seriatim.commits('prices') WHERE removed = 1").await;
+    session.run("ALTER TABLE prices ALTER n TYPE int USING n * 100").await;
+    let newer = unpack(FORMATS[NEWEST], "backup");
+    let restore = ["restore", newer.path().to_str().unwrap(), "--table", "readings", "--as", "saved"];
+    let refusal = backup::run(&cluster, &[("PGPASSWORD", PASSWORD)], &restore).unwrap_err();
+    assert!(refusal.contains("before the upgrade is finalized"), "{refusal}");
+
+    session.run("SELECT seriatim.finalize_upgrade()").await;
+    assert_eq!(session.code(&format!("CALL seriatim.revert('prices', '{position}')")).await, "55000");
+    assert_eq!(session.lines("SELECT n FROM prices").await, ["200"]);
+    backup::run(&cluster, &[("PGPASSWORD", PASSWORD)], &restore).unwrap();
+}
+
 /// Starts the servers of `servers.tar.gz`. Waits for a node's port while another run of this test holds it.
 async fn start_servers(dir: &Path, peers: &str) -> Vec<Process> {
     let mut servers = Vec::new();

@@ -63,6 +63,18 @@ impl CatalogBackup {
         }
     }
 
+    /// As `decode`, for a restore into the cluster with this catalog.
+    ///
+    /// # Errors
+    /// Also 55000 if a server of the previous release could not read what the backup may have.
+    pub fn decode_for(bytes: &[u8], target: &CatalogState) -> Result<CatalogBackup> {
+        let backup = CatalogBackup::decode(bytes)?;
+        if backup.format > FORMAT.at(target.cluster_version()) {
+            target.check_version(proto::version::protocol(), "restoring a backup of this release")?;
+        }
+        Ok(backup)
+    }
+
     /// What a backup would have been at this snapshot and time, which lie in the period before this one.
     ///
     /// # Errors

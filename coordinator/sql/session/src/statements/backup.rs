@@ -196,12 +196,14 @@ impl CopySink for Sink {
         Box::pin(async move {
             match self.target {
                 Target::Catalog(server, restorer) => {
-                    self.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
+                    let backup = CatalogBackup::decode_for(&self.bytes, &self.cluster.catalog())?;
+                    self.cluster.begin_restore(backup, restorer).await?;
                     bind_former_definitions(&server, &self.cluster).await.map(|()| 0)
                 }
                 Target::Part(server, transaction, database) => {
                     let PartialRestore { selection, catalog, keeps_tiers } = PartialRestore::decode(&self.bytes)?;
-                    let backup = Arc::new(CatalogBackup::decode(catalog.as_bytes())?.into_restored());
+                    let backup = CatalogBackup::decode_for(catalog.as_bytes(), &self.cluster.catalog())?;
+                    let backup = Arc::new(backup.into_restored());
                     let backup = bind_backup(&server, &self.cluster, &database, backup, &selection.database).await?;
                     transaction.lock().await.begin_partial_restore(&backup, &selection, keeps_tiers).map(|()| 0)
                 }

@@ -5,7 +5,7 @@ use super::{rows, run, table_of};
 use crate::scope::commits::Since;
 use crate::session::Session;
 use crate::statements::restore_chunks::undo_drops_of;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, GAPS_VERSION};
 use cluster::locks::Mode;
 use ddl::Context;
 use ddl::errors::{invalid_value, wrong_state};
@@ -36,15 +36,7 @@ pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result
         .detail(format!("Commit {} has changed the row {}.", later[0].as_str(), later[1].as_str()))
         .hint("Revert the later commits first, or copy rows back from FOR SYSTEM_TIME CHANGES SINCE."));
     }
-    if let Some(column) =
-        table.columns.iter().find(|it| then.conversions_count(id, it.id) != catalog.conversions_count(id, it.id))
-    {
-        return Err(wrong_state(format!(
-            "column \"{}\" has been converted or filled since commit {position}",
-            column.name
-        ))
-        .hint("Copy rows back from FOR SYSTEM_TIME AS OF, and convert their values."));
-    }
+    check_unconverted(&then, &catalog, table, position)?;
     let [deleted, updated, inserted] = if is_drop {
         // Aggregates still count these rows, so an INSERT would double them.
         [0, 0, if added == 0 { undo_drops_of(session, id, position).await? } else { 0 }]
@@ -82,6 +74,19 @@ async fn lock(session: &mut Session, id: TableId) -> Result<Arc<CatalogState>> {
     Context::lock(session, &locks).await?;
     Context::look_anew(session).await?;
     Ok(session.txn.catalog().await)
+}
+
+/// Whether the values of that commit still mean the same. Conversions are counted only once the upgrade is finalized.
+fn check_unconverted(then: &CatalogState, now: &CatalogState, table: &TableDef, position: Lsn) -> Result<()> {
+    let is_converted = |id| then.conversions_count(table.id, id) != now.conversions_count(table.id, id);
+    let text = match table.columns.iter().find(|column| is_converted(column.id)) {
+        Some(column) => format!("column \"{}\" has been converted or filled since commit {position}", column.name),
+        None if then.cluster_version() < GAPS_VERSION => {
+            format!("cannot revert commit {position}, because the upgrade to 0.5 was not finalized then")
+        }
+        None => return Ok(()),
+    };
+    Err(wrong_state(text).hint("Copy rows back from FOR SYSTEM_TIME AS OF, and convert their values if needed."))
 }
 
 fn check_sees_all(session: &Session, catalog: &CatalogState, table: &TableDef) -> Result<()> {
