@@ -278,7 +278,11 @@ impl Serialize for Builtin {
 
 impl<'de> Deserialize<'de> for Builtin {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Builtin, D::Error> {
-        let text = String::deserialize(deserializer)?;
+        let mut text = String::deserialize(deserializer)?;
+        // Definitions of release 0.4.0 and earlier keep putting NULL first, because stored keys and rows depend on that.
+        if text == "array_sort(anyarray)" {
+            text = "list_sort(anyarray)".to_owned();
+        }
         let name = text.split_once('(').and_then(|(head, _)| head.rsplit(' ').next()).unwrap_or_default();
         let mut named = functions(name).iter().chain(table::operators(name)).map(Builtin);
         named

@@ -17,7 +17,7 @@ pub(super) fn function(call: &tree::Call, args: &[Value], context: &Context) -> 
             let shifted = args.first().map(|shift| called("time_add", vec![now.clone(), shift.clone()], context));
             vec![shifted.transpose()?.unwrap_or_else(|| now.clone()), now, called("uuid", Vec::new(), context)?]
         }
-        "array_sort" if call.function.name == name && call.args[1..].iter().all(|arg| arg.ty == PgType::Bool) => {
+        "array_sort" if call.args.len() > 1 && call.args[1..].iter().all(|arg| arg.ty == PgType::Bool) => {
             let flags = call.args[1..].iter().map(|arg| flag(arg, context)).collect::<Result<Vec<_>>>()?;
             let order = if flags.first() == Some(&true) { "DESC" } else { "ASC" };
             let nulls = if flags.last() == Some(&true) { "NULLS FIRST" } else { "NULLS LAST" };
