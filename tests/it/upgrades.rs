@@ -152,10 +152,57 @@ async fn aggregates_of_the_previous_release_keep_their_history_when_they_begin_t
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn aggregates_of_the_previous_release_keep_their_layout() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    let source = "CREATE TABLE meter (t timestamptz NOT NULL, id int, kwh numeric(8, 2));
+        SELECT create_hypertable('meter', 't'); INSERT INTO meter VALUES ('2001-01-01', 1, 10);
+        CREATE TABLE tariff AS SELECT 1 AS id, 2::numeric(6, 4) AS price, timestamptz '2000-01-01' AS since";
+    session.run(source).await;
+    let aggregates = [
+        ("by_clock", "sum(kwh * price)", "since < clock_timestamp()"),
+        ("by_statement", "sum(kwh * price)", "since < statement_timestamp()"),
+        ("untaxed", "sum(kwh * price) + sum(kwh * price * 0)", "true"),
+    ];
+    for (name, cost, condition) in aggregates {
+        let definition = format!(
+            "CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS
+             SELECT time_bucket('1 day', t), {cost} AS cost FROM meter JOIN tariff USING (id) WHERE {condition} GROUP BY 1"
+        );
+        session.run(&definition).await;
+    }
+    session.run("SELECT drop_chunks('meter', timestamptz '2002-01-01')").await;
+    for machine in 0..3 {
+        restart(&mut machines, machine, &Release::this()).await;
+    }
+    for step in ["SELECT true".to_owned(), format!("{FINALIZE} > 0")] {
+        let session = machines.until(0, &step).await;
+        for (name, ..) in aggregates {
+            session.run(&format!("CALL refresh_continuous_aggregate('{name}', NULL, NULL)")).await;
+            assert_eq!(session.lines(&format!("SELECT cost FROM {name}")).await, ["20.000000"], "{name}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn a_key_of_the_previous_release_keeps_its_order_of_nulls() {
+    let (mut machines, session) = three_servers(&Release::previous()).await;
+    session.run("CREATE TABLE sets (a int[]); CREATE UNIQUE INDEX ON sets (array_sort(a))").await;
+    session.run("INSERT INTO sets VALUES ('{1,NULL}')").await;
+    restart(&mut machines, 0, &Release::this()).await;
+    let session = machines.until(0, "SELECT true").await;
+    assert_eq!(session.code("INSERT INTO sets VALUES ('{NULL,1}')").await, "23505");
+    assert_eq!(session.value("SELECT array_sort(a) FROM sets").await, "{1,NULL}");
+    assert_eq!(session.code("CREATE VIEW sorted AS SELECT array_sort(a) FROM sets").await, "55000");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
 async fn nodes_of_the_previous_release_need_no_new_function() {
     let (mut machines, _) = three_servers(&Release::previous()).await;
     restart(&mut machines, 0, &Release::this()).await;
     let session = machines.until(0, "SELECT true").await;
+    assert_eq!(session.code("SELECT * FROM seriatim.commits('log')").await, "55000");
     session.run("SELECT create_distributed_hypertable('log', 'time', 'n', replication_factor => 1)").await;
     session.run("INSERT INTO log (n) SELECT n / 2 FROM generate_series(0, 19) n").await;
     session.run("PREPARE lowest (bigint) AS SELECT n FROM log ORDER BY n FETCH FIRST $1 ROWS WITH TIES").await;
@@ -192,6 +239,47 @@ async fn collate_clauses_of_the_previous_release_work_before_the_upgrade_is_fina
     let session = machines.until(0, &format!("{FINALIZE} > 0")).await;
     session.run(linguistic).await;
     assert_eq!(session.value(lowest).await, "a|B");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs the previous release: set SERIATIM_PREVIOUS_BINARY"]
+async fn a_server_of_the_previous_release_meets_no_zone_late_space_column_or_index_of_labels() {
+    let (mut machines, _) = three_servers(&Release::previous()).await;
+    machines.variables = vec![("SERIATIM_ZONE", "east".to_owned())];
+    // The last restart leaves the lead with this release.
+    for (machine, release) in [Release::this(), Release::this(), Release::previous()].iter().enumerate() {
+        restart(&mut machines, machine, release).await;
+    }
+    let session = machines.until(0, Machines::THREE_UP).await;
+    let zones = "SELECT count(s.zone) FROM seriatim_information.servers s";
+    assert_eq!(session.number(zones).await, 0);
+    let statements = [
+        "CREATE TABLE prometheus (time timestamptz, metric text, labels jsonb, value float8, _series text,
+            PRIMARY KEY (_series, time), CONSTRAINT series_key CHECK (is_prometheus_series(_series, metric, labels)))",
+        "SELECT create_distributed_hypertable('prometheus', 'time', '_series', 1, replication_factor => 3)",
+        "INSERT INTO prometheus (time, metric, labels, value)
+         SELECT '2024-01-01', 'up', jsonb_build_object('host', n::text), n FROM generate_series(1, 20) n",
+        "SELECT create_distributed_hypertable('log', 'time', replication_factor => 3)",
+        "INSERT INTO log (n) SELECT generate_series(1, 100)",
+        "SELECT add_dimension('log', by_hash('n', 2))",
+        "CREATE INDEX ON log (id)",
+        "SELECT reorder_chunk(c) FROM show_chunks('log') c",
+        "SELECT reorder_chunk(c) FROM show_chunks('prometheus') c",
+    ];
+    for statement in statements {
+        session.run(statement).await;
+    }
+    let old_dir = machines.data_dir(2).join("dn3");
+    until_true("an index", async || !files_with_extension(&old_dir, "index").is_empty()).await;
+    let answers = r#"SELECT (SELECT sum(n) FROM log WHERE n IN (7, 8, 9)), value
+        FROM promql('up{host="12"}', timestamptz '2024-01-01 00:01')"#;
+    for machine in 0..3 {
+        assert_eq!(machines.until(machine, "SELECT true").await.value(answers).await, "24|12");
+    }
+
+    restart(&mut machines, 2, &Release::this()).await;
+    machines.until(0, &format!("{FINALIZE} > 0")).await;
+    assert_eq!(machines.until(0, &format!("SELECT ({zones}) = 3")).await.value(answers).await, "24|12");
 }
 
 /// Windows need no new format, so they are made before the upgrade is finalized.
