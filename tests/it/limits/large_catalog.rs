@@ -43,6 +43,9 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
         });
         session.run(&objects.collect::<String>()).await;
         session.run("CALL refresh_continuous_aggregate('sums', NULL, NULL)").await;
+        // The metrics of jobs make each scrape walk them.
+        let readings = [(); 5].map(|()| steps());
+        let scrape_steps = readings.windows(2).map(|pair| pair[1] - pair[0]).min().unwrap();
         for (at, statement) in statements.clone().enumerate() {
             // The least of several runs has neither background work nor the filling of caches.
             let (mut least, limit) = (u64::MAX, limits.get(at).copied());
@@ -50,7 +53,7 @@ async fn no_statement_walks_all_tables_chunks_roles_or_jobs() {
                 if least > limit.unwrap_or(STEPS_TOLERANCE / 2) {
                     let before = steps();
                     session.run(statement).await;
-                    least = least.min(steps() - before);
+                    least = least.min((steps() - before).saturating_sub(scrape_steps));
                 }
             }
             match limit {
