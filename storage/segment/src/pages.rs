@@ -58,6 +58,7 @@ pub(super) struct ColumnPages {
     /// Those that were read last, with the rows that were decoded: predicates and the reader mostly want the same.
     pages: VecDeque<(Range<u32>, Loaded)>,
     pages_max: usize,
+    batch: Batch,
     /// Whether it uses the store's page cache.
     pub(super) is_cached: bool,
 }
@@ -76,6 +77,14 @@ struct Place {
     number: usize,
     rows: Range<u32>,
     location: PageLocation,
+}
+
+/// The batch in work.
+struct Batch {
+    /// From its first row to its last.
+    rows: Range<u32>,
+    /// The first row of the next one.
+    next: u32,
 }
 
 /// The row group in work.
@@ -129,6 +138,7 @@ impl ColumnPages {
             group: None,
             pages: VecDeque::with_capacity(PAGES_KEPT),
             pages_max: PAGES_KEPT,
+            batch: Batch { rows: 0..u32::MAX, next: u32::MAX },
             is_cached: true,
         })
     }
@@ -150,6 +160,11 @@ impl ColumnPages {
     /// For a column whose pages are wanted again when all rows of a batch have been chosen.
     pub(super) fn keep_row_group(&mut self) {
         self.pages_max = ROW_GROUP_ROWS / PAGE_ROWS;
+    }
+
+    /// The scan is done with the rows before `rows`, and wants none between them and `next`. Others can still be read.
+    pub(super) fn begin_batch(&mut self, rows: Range<u32>, next: u32) {
+        self.batch = Batch { rows, next };
     }
 
     /// Frees the pages that end before `row`. The next column is then decoded into memory that the processor has cached.
@@ -225,26 +240,44 @@ impl ColumnPages {
         Ok(Place { group: number, number: page, rows, location: PageLocation::clone(&offsets[page]) })
     }
 
-    /// Decodes the row's page up to the last row that the scan wants. `is_hot`: the page is expected to be read again.
+    /// The part of the row's page to decode, counted from its start. It ends with the last row that the scan wants.
+    fn wanted(&self, page: &Range<u32>, row: u32) -> Range<usize> {
+        let Batch { rows: batch, next } = &self.batch;
+        let end =
+            self.input.wanted_end(page).map_or(page.end, |end| if end > *next { end } else { end.min(batch.end) });
+        let rows = page.start.max(batch.start)..end;
+        if !rows.contains(&row) || page.len() <= SHORT_PAGE_ROWS {
+            return 0..page.len();
+        }
+        let skips = matches!(self.form, Form::Packed { .. }) && rows.len() * picked::PICKED_BELOW < page.len();
+        let start = if skips { rows.start } else { page.start };
+        (start - page.start) as usize..(end - page.start) as usize
+    }
+
+    /// Decodes the wanted part of the row's page. `is_hot`: the page is expected to be read again.
     fn load(&mut self, row: u32, is_hot: bool) -> Result<(Range<u32>, Loaded)> {
         let place = self.locate(row)?;
         let group = match self.group.take() {
             Some(group) if group.number == place.group => group,
             _ => self.open_group(place.group)?,
         };
-        let end = self.input.wanted_end(&place.rows).filter(|end| *end > row).unwrap_or(place.rows.end);
-        let wanted = (place.rows.start..end).len().max(SHORT_PAGE_ROWS).min(place.rows.len());
-        let (count, page) = self.cached_or_read(&group, &place, wanted, is_hot)?;
+        let (part, page) = self.cached_or_read(&group, &place, self.wanted(&place.rows, row), is_hot)?;
         self.group = Some(group);
-        Ok((place.rows.start..place.rows.start + count as u32, page))
+        Ok((place.rows.start + part.start as u32..place.rows.start + part.end as u32, page))
     }
 
-    /// The first `wanted` rows of the page or more, with their number. A page is repacked for the cache when it is read again.
-    fn cached_or_read(&self, group: &Group, place: &Place, wanted: usize, is_hot: bool) -> Result<(usize, Loaded)> {
+    /// The `wanted` part of the page or all of it. A page is repacked for the cache when it is read again.
+    fn cached_or_read(
+        &self,
+        group: &Group,
+        place: &Place,
+        wanted: Range<usize>,
+        is_hot: bool,
+    ) -> Result<(Range<usize>, Loaded)> {
         let cache = self.segment.pages.as_ref().filter(|_| self.is_cached);
         let (location, rows) = (&place.location, place.rows.len());
-        let decode = |kind: &Kind, padded: &[u8], count: usize, compacts: bool| {
-            let page = self.decode(kind, padded, rows, count, group.dictionary.as_ref(), compacts);
+        let decode = |kind: &Kind, padded: &[u8], part: &Range<usize>, compacts: bool| {
+            let page = self.decode(kind, padded, rows, part, group.dictionary.as_ref(), compacts);
             page.map_err(|reason| self.damaged(reason))
         };
         let cached = cache.and_then(|cache| cache.get(location.offset));
@@ -252,21 +285,23 @@ impl ColumnPages {
             self.input.tally.bytes_remembered.add(location.compressed_page_size as usize);
         }
         let (kind, padded, repacks) = match cached {
-            Some(CachedPage::Encoded(kind, padded)) => return Ok((wanted, decode(&kind, &padded, wanted, false)?)),
-            Some(CachedPage::Compact(page)) => return Ok((rows, Loaded::Compact(page))),
-            Some(CachedPage::Decoded(values)) => return Ok((rows, Loaded::Decoded(Page::Values(values)))),
+            Some(CachedPage::Encoded(kind, padded)) => {
+                return decode(&kind, &padded, &wanted, false).map(|page| (wanted, page));
+            }
+            Some(CachedPage::Compact(page)) => return Ok((0..rows, Loaded::Compact(page))),
+            Some(CachedPage::Decoded(values)) => return Ok((0..rows, Loaded::Decoded(Page::Values(values)))),
             Some(CachedPage::ReadOnce(kind, padded)) => (kind, padded, true),
             None => {
                 let (kind, mut padded) =
                     self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
                 padded.resize(padded.len() + SLACK_BYTES, 0);
                 // Only integers have a compact form. Other pages take no more work once they are decoded as a whole.
-                let is_free = wanted == rows && !matches!(self.form, Form::Packed { .. });
+                let is_free = wanted.len() == rows && !matches!(self.form, Form::Packed { .. });
                 (kind, Arc::new(padded), is_hot || is_free)
             }
         };
-        let count = if repacks { rows } else { wanted };
-        let page = decode(&kind, &padded, count, repacks)?;
+        let part = if repacks { 0..rows } else { wanted };
+        let page = decode(&kind, &padded, &part, repacks)?;
         if let Some(cache) = cache {
             // Numerics take several times as long to decode as other values.
             let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
@@ -282,7 +317,7 @@ impl ColumnPages {
             };
             cache.offer(location.offset, cached);
         }
-        Ok((count, page))
+        Ok((part, page))
     }
 
     fn open_group(&self, number: usize) -> Result<Group> {

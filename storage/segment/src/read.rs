@@ -199,6 +199,9 @@ impl SegmentScan {
         if ranges.is_empty() || is_hidden(&self.view, ranges) {
             return Ok(None);
         }
+        let (span, next) =
+            (ranges[0].start..ranges[ranges.len() - 1].end, self.rows.front().map_or(u32::MAX, |it| it.start));
+        self.pages.values_mut().for_each(|column| column.begin_batch(span.clone(), next));
         let mut whole = BTreeMap::new();
         if let Some(others) = others {
             for (root, array) in self.others.roots.iter().zip(others.columns()) {
@@ -233,7 +236,7 @@ impl SegmentScan {
                 Some(rows) => Ok(filter(array, rows)?),
             }
         };
-        let picked = Picked::new(ranges, shown.as_ref(), count, self.rows.front());
+        let picked = Picked::new(ranges, shown.as_ref(), count, next);
         let mut columns = BTreeMap::new();
         for root in self.roots.iter().flatten() {
             if !columns.contains_key(root) {
@@ -256,7 +259,7 @@ impl SegmentScan {
                     }
                 };
                 if let Some(pages) = self.pages.get_mut(root) {
-                    pages.forget_before(self.rows.front().map_or(u32::MAX, |next| next.start));
+                    pages.forget_before(next);
                 }
                 columns.insert(*root, column);
             }

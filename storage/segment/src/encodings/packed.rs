@@ -108,16 +108,19 @@ pub(crate) fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize
     out.resize(end, 0);
 }
 
-/// The first `count_max` values of a page, which `SLACK_BYTES` follow in `padded`. Of narrow values only the lower 32 bits count.
+/// A `part` of the `count` values of a page, which `SLACK_BYTES` follow in `padded`. Of narrow values only the lower 32 bits count.
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub fn decode(padded: &[u8], count_max: usize) -> Result<Vec<i64>, String> {
-    let (kernels, page) = (Kernels::best(), Blocks::open(padded)?);
-    let count = page.count.min(count_max);
-    let mut out = Vec::with_capacity(count);
-    out.extend((count > 0).then_some(page.first));
-    page.visit(count, |rows, packed, width, smallest| {
+pub fn decode(padded: &[u8], count: usize, part: Range<usize>) -> Result<Vec<i64>, String> {
+    let mut out = Vec::with_capacity(part.len());
+    if part.start > 0 {
+        let wanted = Vec::from_iter(part.start as u32..part.end as u32);
+        return decode_rows(padded, 0..count as u32, &wanted, &mut out).map(|()| out);
+    }
+    let (kernels, page) = (Kernels::best(), Blocks::open(padded, count)?);
+    out.extend((part.end > 0).then_some(page.first));
+    page.visit(part.end, |rows, packed, width, smallest| {
         let last = out[rows.start - 1];
         out.resize(rows.end, 0);
         kernels.unpack_sums(packed, width, smallest, last, &mut out[rows]);
@@ -130,10 +133,7 @@ pub fn decode(padded: &[u8], count_max: usize) -> Result<Vec<i64>, String> {
 /// # Errors
 /// What is wrong with the bytes.
 pub fn decode_rows(padded: &[u8], rows: Range<u32>, mut wanted: &[u32], out: &mut Vec<i64>) -> Result<(), String> {
-    let (kernels, page) = (Kernels::best(), Blocks::open(padded)?);
-    if page.count != rows.len() {
-        return Err(format!("a page has {} values in place of {}", page.count, rows.len()));
-    }
+    let (kernels, page) = (Kernels::best(), Blocks::open(padded, rows.len())?);
     let (mut last, mut values) = (page.first, [0_i64; MINI_LONG]);
     if wanted.first() == Some(&rows.start) {
         out.push(last);
@@ -169,13 +169,16 @@ struct Blocks<'a> {
 }
 
 impl<'a> Blocks<'a> {
-    fn open(padded: &'a [u8]) -> Result<Blocks<'a>, String> {
+    fn open(padded: &'a [u8], expected_count: usize) -> Result<Blocks<'a>, String> {
         let mut input = Input { padded, at: 0 };
         let (block, minis) = (input.varint()?, input.varint()?);
         let (count, first) = (input.varint()?, unzigzag(input.varint()?));
         let mini = block.checked_div(minis).unwrap_or(0);
         if mini == 0 || mini % 32 != 0 || mini * minis != block || count > VALUES_MAX || block > VALUES_MAX {
             return Err(format!("{count} values in blocks of {block} with {minis} parts"));
+        }
+        if count != expected_count as u64 {
+            return Err(format!("a page has {count} values in place of {expected_count}"));
         }
         Ok(Blocks { input, minis: minis as usize, mini: mini as usize, count: count as usize, first })
     }
@@ -265,11 +268,13 @@ mod tests {
             let mut bytes = Vec::new();
             encode(values, narrow, packing, &mut bytes);
             let bytes = padded(bytes);
-            for count_max in [0, 1, values.len() / 2, usize::MAX] {
-                let back = decode(&bytes, count_max).unwrap().into_iter();
+            let count = values.len();
+            for part in [0..0, 0..count.min(1), 0..count / 2, 0..count, count / 3..count / 2, count.min(1)..count] {
+                let back = decode(&bytes, count, part.clone()).unwrap().into_iter();
                 let back = back.map(|value| if narrow { i64::from(value as i32) } else { value }).collect::<Vec<_>>();
-                assert_eq!(back, &values[..count_max.min(values.len())], "{packing:?}");
+                assert_eq!(back, &values[part], "{packing:?}");
             }
+            assert!(decode(&bytes, count + 1, 0..count).is_err());
         }
     }
 
@@ -309,8 +314,12 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = decode(&padded(bytes), usize::MAX);
+        fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..200), start in 0..2_usize) {
+            // Blocks of 128 values in four parts, and 100 values.
+            let header = [0x80, 1, 4, 100];
+            for page in [[&header[..], &bytes].concat(), bytes] {
+                let _ = decode(&padded(page), 100, start..100);
+            }
         }
     }
 

@@ -11,16 +11,17 @@ use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType};
 use kernels::Kernels;
 use parquet::basic::Encoding;
+use std::ops::Range;
 use std::sync::Arc;
 
 impl ColumnPages {
-    /// The first `count` of its `rows`. `page` ends in `SLACK_BYTES` that are not its own.
+    /// A `part` of its `rows`, which begins with the first unless they are packed. `page` ends in `SLACK_BYTES` that are not its own.
     pub(super) fn decode(
         &self,
         kind: &Kind,
         page: &[u8],
         rows: usize,
-        count: usize,
+        part: &Range<usize>,
         texts: Option<&ArrayRef>,
         compacts: bool,
     ) -> Decoded<Loaded> {
@@ -30,7 +31,7 @@ impl ColumnPages {
         if told != rows {
             return Err(format!("a page has {told} rows in place of {rows}"));
         }
-        let levels = if self.nullable { levels } else { 0 };
+        let (count, levels) = (part.end, if self.nullable { levels } else { 0 });
         if levels + SLACK_BYTES > page.len() || null_count > rows {
             return Err("a page is shorter than its levels".to_owned());
         }
@@ -46,13 +47,12 @@ impl ColumnPages {
         }
         let page = match self.form {
             Form::Packed { .. } => {
-                let mut values = packed::decode(padded, if count < rows { there } else { usize::MAX })?;
-                if values.len() != there {
-                    return Err(format!("a page has {} values in place of {there}", values.len()));
-                }
+                let nulls = nulls.map(|nulls| nulls.slice(part.start, part.len())).filter(|it| it.null_count() > 0);
+                let skipped = there - (part.len() - nulls.as_ref().map_or(0, NullBuffer::null_count));
+                let mut values = packed::decode(padded, stored, skipped..there)?;
                 let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
                 match nulls {
-                    Some(nulls) if count - there > there && !is_numeric => {
+                    Some(nulls) if nulls.null_count() > values.len() && !is_numeric => {
                         Ok(Page::Sparse { values: self.restored(values, None)?, nulls })
                     }
                     nulls => {

@@ -11,7 +11,7 @@ use std::cell::OnceCell;
 use std::ops::Range;
 
 /// Rows are picked if fewer than one in so many is wanted.
-const PICKED_BELOW: usize = 3;
+pub(super) const PICKED_BELOW: usize = 3;
 /// Ranges that are this long on average are quicker to expand from compact pages than to pick.
 const RANGE_ROWS_MIN: usize = 256;
 
@@ -31,10 +31,9 @@ impl<'a> Picked<'a> {
         ranges: &'a [Range<u32>],
         shown: Option<&'a BooleanArray>,
         count: usize,
-        next: Option<&Range<u32>>,
+        next: u32,
     ) -> Option<Picked<'a>> {
         let span = (ranges.first()?.start..ranges.last()?.end).len().max(PAGE_ROWS);
-        let next = next.map_or(u32::MAX, |range| range.start);
         (count * PICKED_BELOW < span && shown.is_none_or(|shown| shown.null_count() == 0)).then(|| Picked {
             ranges,
             shown,

@@ -90,6 +90,23 @@ fn a_series_costs_its_pages_and_a_whole_scan_reads_the_file_once() {
 }
 
 #[test]
+fn the_first_read_of_a_series_passes_over_the_values_and_nulls_before_it() {
+    let (vfs, dice, dense) = (SimVfs::new(1), Dice::new(2), readings(1400, SERIES_ROWS));
+    let mut columns = dense.columns().to_vec();
+    for (column, nulls_in_1000) in [(2, 2_usize), (3, 500), (4, 995)] {
+        let is_null = (0..dense.num_rows()).map(|_| Some(dice.below(1000_usize) < nulls_in_1000));
+        columns[column] = arrow::compute::nullif(&columns[column], &is_null.collect()).unwrap();
+    }
+    let rows = RecordBatch::try_new(dense.schema(), columns).unwrap();
+    let record = closed(&vfs, &rows).record.clone();
+    for sensor in (0..1400).step_by(23) {
+        let segment = Segment::new(record.clone(), Path::new("d"), CHUNK);
+        let (found, _) = scan(&vfs, &roomy(), &segment, &rows, Some(sensor)).unwrap();
+        assert_eq!(found.columns(), rows.slice(sensor * SERIES_ROWS, SERIES_ROWS).columns(), "sensor {sensor}");
+    }
+}
+
+#[test]
 fn the_first_read_of_a_series_takes_a_fraction_of_many_long_keys() {
     let (vfs, dice, dir) = (SimVfs::new(1), Dice::new(1), Path::new("d"));
     let mut keys = Vec::from_iter((0..8000).map(|_| format!("{:016x}{:016x}", dice.roll(), dice.roll())));
