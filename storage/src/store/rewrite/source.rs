@@ -122,7 +122,9 @@ impl Rewrite<'_> {
         let (rows_count, raw_bytes) = source.size();
         let row_bytes = (raw_bytes / rows_count.max(1)).max(1) as usize;
         let batch_rows = (bytes / row_bytes).clamp(1, PAGE_ROWS);
-        let gone = |part: Part| self.deletes.get(&part).map(|deletes| deletes.hidden(self.horizon));
+        // What a segment's first commit has removed, it has also added, as a restore does. No snapshot shows such rows.
+        let horizon = source.record().map_or(self.horizon, |record| self.horizon.max(CommitSeq(record.seq_min)));
+        let gone = |part: Part| self.deletes.get(&part).map(|deletes| deletes.hidden(horizon));
         if let Source::Block(part, block) = source {
             let mut kept = block.added_by(&(CommitSeq::ZERO..=self.until));
             gone(*part).iter().for_each(|gone| kept -= gone.as_ref());

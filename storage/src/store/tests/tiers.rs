@@ -87,6 +87,21 @@ fn each_series_is_in_one_object_and_no_segment_stays() {
 }
 
 #[test]
+fn rows_that_were_deleted_before_a_restore_do_not_reach_the_tier() {
+    let (_, bucket, source, mut rows) = filled();
+    remove(&source, 5, &rows.remove(0));
+    source.seal(ID).unwrap();
+    let restored = node(&SimVfs::new(2), &bucket);
+    let export = source.export_snapshot(ID, CommitSeq(seq(5)), CommitSeq(seq(1)), layout());
+    copy(export.map(|(frames, _)| frames), &restored).unwrap();
+    // The horizon has not reached the commit of the restore.
+    to_bucket(&restored, 2).unwrap();
+    let stats = restored.tier_stats(ID);
+    assert_eq!((stats.rows, stats.removed_rows), (rows.len() as u64, 0));
+    assert_eq!(read(&restored, 1, seq(1)).unwrap(), rows);
+}
+
+#[test]
 fn stores_open_commit_compact_and_catch_up_without_the_bucket() {
     let (vfs, bucket, store, mut rows) = filled();
     to_bucket(&store, 5).unwrap();
