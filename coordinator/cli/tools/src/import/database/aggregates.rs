@@ -5,6 +5,7 @@ use super::super::connection::server_error;
 use super::contents::ROUNDS_MAX;
 use super::digest::Digest;
 use super::rows::pass_on;
+use super::sandbox::Sandbox;
 use super::source::SourceDatabase;
 use super::steps::Step;
 use super::target::Target;
@@ -23,7 +24,7 @@ pub struct Aggregate {
     pub name: String,
     /// The hypertable or the aggregate that it reads.
     pub source: String,
-    /// A row of `aggregates.sql`. Its texts are SQL: the relation of the `stored` rows, the view with the `direct` query if that may be
+    /// A row of `aggregates.sql`. Its texts are SQL: the `owner`, the relation of the `stored` rows, the view with the `direct` query if that may be
     /// run, the `bucket`, the `columns` that can be copied, and the Toolkit's `states`, which cannot. `obstacle` says why nothing can.
     facts: Row,
     /// The ranges to copy, in their order.
@@ -183,7 +184,7 @@ impl Aggregate {
             for piece in &pieces {
                 self.copy(source, target, piece, round > 0).await?;
             }
-            // `access.sql` refreshes an aggregate of an aggregate, once both have their owners.
+            // `work.sql` refreshes an aggregate of an aggregate, which release 0.4 does with the caller's rights.
             if self.fact("lower").is_empty() {
                 let refresh =
                     format!("CALL pg_catalog.refresh_continuous_aggregate({}, NULL, NULL)", literal(&self.name));
@@ -191,8 +192,7 @@ impl Aggregate {
             }
             source.renew().await?;
             for piece in std::mem::take(&mut pieces) {
-                let (theirs, ours) = (self.query(self.fact("stored"), piece), self.query(&self.name, piece));
-                match Digest::of_both(&source.client, &theirs, &target.client, &ours).await? {
+                match self.digests(source, target, piece).await? {
                     [theirs, ours] if theirs == ours => count += ours.rows_count,
                     _ => pieces.push(piece),
                 }
@@ -202,6 +202,16 @@ impl Aggregate {
             }
         }
         bail!("its buckets from {} to {} differ from the source's after each copy", pieces[0].first, pieces[0].last)
+    }
+
+    /// The source's and the target's. The owner reads the aggregate here, because its query and its tables' policies may call functions.
+    async fn digests(&self, source: &SourceDatabase, target: &Target, piece: &Buckets) -> anyhow::Result<[Digest; 2]> {
+        let sandbox = Sandbox::new(Some(self.fact("owner")));
+        let (result, statements) = sandbox.result_of(&self.query(&self.name, piece));
+        target.run_each([vec!["BEGIN".to_owned()], sandbox.open(), statements.into()].concat()).await?;
+        let (theirs, ours) = (self.query(self.fact("stored"), piece), format!("SELECT * FROM {result}"));
+        let digests = Digest::of_both(&source.client, &theirs, &target.client, &ours).await?;
+        target.recover().await.map(|()| digests)
     }
 
     async fn copy(

@@ -2,7 +2,7 @@
 SELECT c.name, format('%I.%I', raw.schema_name, raw.table_name) AS input, shown.columns, shown.states,
     (SELECT format('%I.%I', user_view_schema, user_view_name) FROM _timescaledb_catalog.continuous_agg
         WHERE mat_hypertable_id = raw.id) AS lower,
-    quote_ident(bucket.column_name) AS bucket, stored,
+    quote_ident(bucket.column_name) AS bucket, stored, c.relowner::regrole::text AS owner,
     CASE WHEN NOT shown.has_bucket THEN 'it does not show its bucket'
         WHEN EXISTS (SELECT FROM pg_rewrite WHERE ev_class = direct::regclass AND ev_action::text ~ ':hasWindowFuncs true')
         THEN 'it has window functions' END AS obstacle,

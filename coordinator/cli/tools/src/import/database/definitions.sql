@@ -40,7 +40,7 @@ FROM relations c JOIN {sequences} ON seqrelid = c.oid
 ORDER BY 1;
 
 -- step: constraints, tracked
--- `access.sql` validates the active checks. A foreign key would pass on the deletions with which an incomplete table is copied again.
+-- `work.sql` validates the active checks. A foreign key would pass on the deletions with which an incomplete table is copied again.
 SELECT format('constraint %I of %s', conname, c.name), c.name, ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s%s', c.name, conname,
         pg_get_constraintdef(k.oid), CASE WHEN convalidated AND k.oid IN (TABLE active_checks) THEN ' NOT VALID' END)],
     CASE WHEN to_jsonb(k) ->> 'conenforced' = 'false' THEN 'it would be enforced here' END,
@@ -70,7 +70,7 @@ SELECT format('view %s', c.name), c.name, ARRAY[
 FROM timescaledb_information.continuous_aggregates JOIN relations c ON (nspname, relname) = (view_schema, view_name) ORDER BY c.oid;
 
 -- step: views, vital, tracked
--- A view reads with its owner's rights, so it never belongs to the importer. `access.sql` fills the materialized ones.
+-- A view reads with its owner's rights, so it never belongs to the importer. `work.sql` fills the materialized ones.
 SELECT format('view %s', c.name), c.name, ARRAY[CASE relkind
     WHEN 'v' THEN format('CREATE VIEW %s%s AS %s', c.name, ' WITH (' || array_to_string(reloptions, ', ') || ')', query)
     ELSE format('CREATE MATERIALIZED VIEW %s AS %s WITH NO DATA', c.name, query) END, format('REVOKE ALL ON TABLE %s FROM ', c.name),

@@ -92,6 +92,7 @@ struct Plan {
     roles: Vec<Step>,
     definitions: Vec<Step>,
     access: Vec<Step>,
+    work: Vec<Step>,
     catalogs: Catalogs,
 }
 
@@ -102,13 +103,14 @@ impl Plan {
         let roles = omissions.possible(steps::read(source, steps::ROLES).await?);
         let definitions = omissions.possible(steps::read(source, steps::DEFINITIONS).await?);
         let access = omissions.possible(steps::read(source, steps::ACCESS).await?);
+        let work = omissions.possible(steps::read(source, steps::WORK).await?);
         let catalogs = Catalogs::read(source).await?;
         catalogs.name_others(source, omissions).await?;
-        Ok(Plan { tables, roles, definitions, access, catalogs })
+        Ok(Plan { tables, roles, definitions, access, work, catalogs })
     }
 
     fn steps(&self) -> Vec<&Step> {
-        [&self.tables, &self.roles, &self.definitions, &self.access].into_iter().flatten().collect()
+        [&self.tables, &self.roles, &self.definitions, &self.access, &self.work].into_iter().flatten().collect()
     }
 }
 
@@ -150,19 +152,27 @@ async fn complete(
             "their expressions, settings and passwords are not compared; to check them, import into an empty server";
         omissions.add(Verdict::Harmless, "definitions that release 0.4 or earlier has copied", why);
     }
-    let Plan { tables, roles, definitions, mut access, catalogs } = plan;
+    let Plan { tables, roles, definitions, mut access, mut work, catalogs } = plan;
     target.forget_dropped_views(&definitions).await?;
     let aggregates = announce(source, Some(&*target), args, &mut omissions).await?;
     apply(target, &tables, &mut omissions).await?;
     apply(target, &roles, &mut omissions).await?;
     catalogs.compare(target, Scope::Roles, &mut omissions).await?;
     apply(target, &definitions, &mut omissions).await?;
-    for aggregate in &aggregates {
+    // An aggregate is filled with its owner's rights, and others get theirs once it has its history.
+    let grants = aggregates.iter().map(|aggregate| {
+        let is_grant = |step: &mut Step| step.relation.as_ref() == Some(&aggregate.name) && !step.vital;
+        access.extract_if(.., is_grant).collect::<Vec<_>>()
+    });
+    let grants = grants.collect::<Vec<_>>();
+    apply(target, &access, &mut omissions).await?;
+    for (aggregate, grants) in aggregates.iter().zip(grants) {
         let Aggregate { name, source: input, .. } = aggregate;
         if [name, input].iter().all(|relation| !omissions.relations.contains(*relation)) {
             match aggregate.fill(source, target).await {
                 Ok(count) => {
                     say(&format!("{}: refreshed; rows of history: {count}\n", printable(name)));
+                    apply(target, &grants, &mut omissions).await?;
                     continue;
                 }
                 Err(error) => {
@@ -173,13 +183,13 @@ async fn complete(
             }
             // What it dropped would become history here, and stand in the way of the source's.
             let retention = format!("(policy_retention of {input})");
-            for job in access.extract_if(.., |step| step.what.ends_with(&retention) && !target.is_done(&step.what)) {
+            for job in work.extract_if(.., |step| step.what.ends_with(&retention) && !target.is_done(&step.what)) {
                 omissions.add(Verdict::Refused, &job.what, &format!("it waits for the history of {name}"));
             }
         }
         omissions.relations.insert(name.clone());
     }
-    apply(target, &access, &mut omissions).await?;
+    apply(target, &work, &mut omissions).await?;
     for [id, job, database] in texts::<3>(&mut &target.client, PAUSED_JOBS).await? {
         let (job, database) = (printable(&job), printable(&database));
         say(&format!(

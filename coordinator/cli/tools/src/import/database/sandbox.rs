@@ -40,18 +40,28 @@ impl Sandbox {
         (self.name == self.role).then(|| format!("GRANT {privileges} TO {}", self.role))
     }
 
+    /// A relation with the query's rows, and the statements that create it.
+    pub fn result_of(&self, query: &str) -> (String, [String; 3]) {
+        let view = format!("{}.result", self.name);
+        let statements = [
+            format!("CREATE MATERIALIZED VIEW {view} AS {query} WITH NO DATA"),
+            format!("ALTER MATERIALIZED VIEW {view} OWNER TO {}", self.role),
+            format!("REFRESH MATERIALIZED VIEW {view}"),
+        ];
+        (view, statements)
+    }
+
     /// The statements that run one, and remove the sandbox.
     pub fn run(self, statement: &str) -> Vec<String> {
+        let (_, call) = self.result_of(&format!("SELECT {}.run()", self.name));
         let Sandbox { name, role } = self;
         let body = literal(&format!("BEGIN EXECUTE {}; RETURN true; END", literal(statement)));
         let mut statements = vec![
             format!("CREATE FUNCTION {name}.run() RETURNS boolean LANGUAGE plpgsql AS {body}"),
             format!("GRANT EXECUTE ON FUNCTION {name}.run() TO {role}"),
-            format!("CREATE MATERIALIZED VIEW {name}.result AS SELECT {name}.run() WITH NO DATA"),
-            format!("ALTER MATERIALIZED VIEW {name}.result OWNER TO {role}"),
-            format!("REFRESH MATERIALIZED VIEW {name}.result"),
-            format!("DROP SCHEMA {name} CASCADE"),
         ];
+        statements.extend(call);
+        statements.push(format!("DROP SCHEMA {name} CASCADE"));
         if name == role {
             statements.extend([format!("DROP OWNED BY {role}"), format!("DROP ROLE {role}")]);
         }

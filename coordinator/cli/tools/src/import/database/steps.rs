@@ -15,6 +15,7 @@ pub const ROLES: &str = include_str!("roles.sql");
 pub const DEFINITIONS: &str =
     concat!(include_str!("routines.sql"), include_str!("definitions.sql"), include_str!("losses.sql"));
 pub const ACCESS: &str = include_str!("access.sql");
+pub const WORK: &str = include_str!("work.sql");
 
 /// A `REVOKE` that ends like this is for the roles to which the target's default privileges have given a new object.
 pub const OPEN_END: &str = " FROM ";
