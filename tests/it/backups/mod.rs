@@ -6,6 +6,7 @@ pub mod changes_since;
 pub mod dump;
 pub mod holds;
 pub mod partial_restore;
+mod placement;
 pub mod publications;
 pub mod restore_chunks;
 mod revert;

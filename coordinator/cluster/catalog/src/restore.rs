@@ -4,7 +4,7 @@
 use crate::{BackupId, CatalogState, Job, Restorer, Tag, errors};
 use definitions::{ChunkDef, Hypertable, Replica};
 use proto::slots::SLOTS_COUNT;
-use proto::{Error, NodeName, ReplicaId, Result, SqlState};
+use proto::{Error, NodeName, ReplicaId, Result, SlotSet, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl CatalogState {
     }
 
     /// The backup's catalog with this cluster's nodes, and apart from it the chunks, with empty replicas there. They keep their
-    /// numbers, hence their names. No table gets a lower replication factor than this cluster's default, or a higher one than it has nodes.
+    /// numbers, hence their names.
     ///
     /// # Errors
     /// TS170 without data nodes.
@@ -120,7 +120,8 @@ impl CatalogState {
     ) -> Result<(CatalogState, Vec<Arc<ChunkDef>>)> {
         let (nodes, mut all_placed) = (self.nodes_for_restore()?, Vec::new());
         (backup.restorer, backup.backups, backup.last_backup_us) = (Some(restorer), Arc::default(), None);
-        backup.replication_factor = Some(self.fitting_factor(backup.default_replication_factor(), &nodes));
+        let former_default = backup.default_replication_factor();
+        backup.replication_factor = Some(self.fitting_factor(former_default, former_default, &nodes));
         for job in backup.jobs().filter(|job| job.is_unsafe_in_copy()).cloned().collect::<Vec<_>>() {
             backup.jobs.insert(job.id, Arc::new(self.paused(&job, "a restore")));
         }
@@ -135,18 +136,20 @@ impl CatalogState {
         Arc::make_mut(&mut backup.nodes).values_mut().for_each(|node| Arc::make_mut(node).usage.extend(usage.clone()));
         for id in backup.tables.keys().copied().collect::<Vec<_>>() {
             if let Some(hypertable) = &mut backup.edit_table(id)?.hypertable {
-                self.fit_hypertable(hypertable, &nodes);
+                self.fit_hypertable(hypertable, former_default, &nodes);
             }
-            let (placement, chunks) = (backup.placement(&backup.tables[&id]), backup.chunks(id));
-            // As new chunks are placed: by their hash slice, else round the nodes.
-            let groups = chunks.iter().map(|chunk| chunk.slots.iter().next()).collect::<BTreeSet<_>>();
-            let placed = chunks.iter().map(|chunk| {
-                let group = groups.range(..chunk.slots.iter().next()).count();
-                let position = if chunk.slots == proto::SlotSet::ALL { chunk.id.0.into() } else { group as i64 };
-                let nodes = placement.pick(self.servers(), position, placement.factor, &[], |_| true);
-                Arc::new(chunk.with(nodes.into_iter().map(|node| Replica::new(node, replica_id())).collect()))
-            });
-            all_placed.extend(placed);
+            let table = &backup.tables[&id];
+            let space = table.hypertable.as_ref().and_then(|hypertable| hypertable.space.as_ref());
+            let count = space.map_or(0, |space| usize::from(space.hash_slices).min(SLOTS_COUNT));
+            let slices = (0..count).map(|at| SlotSet::hash_slice(at, count)).collect::<Vec<_>>();
+            let placement = backup.placement(table);
+            for chunk in backup.chunks(id).iter() {
+                // A chunk of one of the present hash slices goes where the new ones of that slice go. The others go round the nodes.
+                let position = slices.iter().position(|slots| *slots == chunk.slots).unwrap_or(all_placed.len());
+                let nodes = placement.pick(self.servers(), position as i64, placement.factor, &[], |_| true);
+                let replicas = nodes.into_iter().map(|node| Replica::new(node, replica_id()));
+                all_placed.push(Arc::new(chunk.with(replicas.collect())));
+            }
         }
         (backup.chunks, backup.bucket) = Default::default();
         // Who restores must be able to come in again.
@@ -169,7 +172,7 @@ impl CatalogState {
     }
 
     /// A hypertable that had a hash slice for each of its nodes has one for each again, as when servers join or leave.
-    pub(crate) fn fit_hypertable(&self, hypertable: &mut Hypertable, nodes: &[NodeName]) {
+    pub(crate) fn fit_hypertable(&self, hypertable: &mut Hypertable, former_default: u16, nodes: &[NodeName]) {
         let nodes = if hypertable.distributed { nodes } else { &nodes[..1] };
         if let Some(space) = &mut hypertable.space
             && usize::from(space.hash_slices) == hypertable.data_nodes.len()
@@ -177,11 +180,13 @@ impl CatalogState {
             space.hash_slices = nodes.len().min(SLOTS_COUNT) as u16;
         }
         hypertable.data_nodes = nodes.to_vec();
-        hypertable.replication_factor = self.fitting_factor(hypertable.replication_factor, nodes);
+        hypertable.replication_factor = self.fitting_factor(hypertable.replication_factor, former_default, nodes);
     }
 
-    fn fitting_factor(&self, factor: u16, nodes: &[NodeName]) -> u16 {
-        factor.max(self.default_replication_factor()).min(nodes.len() as u16)
+    /// It rises to this cluster's default, unless somebody had chosen less than the default of the backup's cluster.
+    fn fitting_factor(&self, factor: u16, former_default: u16, nodes: &[NodeName]) -> u16 {
+        let wanted = if factor < former_default { factor } else { factor.max(self.default_replication_factor()) };
+        wanted.min(nodes.len() as u16)
     }
 
     pub(crate) fn end_restore(&mut self) -> Result<()> {

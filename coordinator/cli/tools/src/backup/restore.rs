@@ -440,19 +440,33 @@ impl Target {
     async fn end(&self, backup: &CatalogState) -> anyhow::Result<Vec<String>> {
         if self.scope == Scope::Cluster {
             self.client.batch_execute("RESTORE END").await?;
+            let status = status::fetch(&self.client).await.ok();
             let jobs = backup.jobs().filter(|job| job.is_unsafe_in_copy());
             let mut notes = jobs.map(|job| backup.pause_note(job)).collect::<Vec<_>>();
-            if !notes.is_empty()
-                && !status::fetch(&self.client).await.is_ok_and(|it| it.cluster_version >= PAUSED_BY_VERSION)
-            {
+            if !notes.is_empty() && status.as_ref().is_none_or(|status| status.cluster_version < PAUSED_BY_VERSION) {
                 notes.push("check these jobs now: servers of earlier releases pause only backups and rules".to_owned());
             }
+            notes.extend(status.and_then(|status| fewer_replicas(backup, status.nodes.len())));
             return Ok(notes);
         }
         let notes = String::from_utf8(copied(&self.client, "RESTORE NOTES").await?)?;
         self.client.batch_execute("COMMIT").await?;
         Ok(notes.lines().map(str::to_owned).collect())
     }
+}
+
+/// The note about tables whose replication factor the restore has lowered.
+fn fewer_replicas(backup: &CatalogState, nodes_count: usize) -> Option<String> {
+    let mut lowered = backup.tables().filter(|table| backup.placement(table).factor > nodes_count);
+    let first = lowered.next()?;
+    let others = match lowered.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(format!(
+        "the replication factor of table {}.{}{others} is lowered to {nodes_count}, the number of data nodes",
+        first.schema, first.name
+    ))
 }
 
 #[cfg(test)]

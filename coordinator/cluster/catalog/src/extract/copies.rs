@@ -206,7 +206,7 @@ impl Extraction<'_> {
         let (nodes, id) = (self.target.nodes_for_restore()?, self.numbers.hypertable());
         if self.backup.cluster != self.target.cluster || !hypertable.data_nodes.iter().all(|node| nodes.contains(node))
         {
-            self.target.fit_hypertable(hypertable, &nodes);
+            self.target.fit_hypertable(hypertable, self.backup.default_replication_factor(), &nodes);
         }
         if let Some(stem) = hypertable.chunk_prefix.strip_suffix(&format!("_hyper_{}", hypertable.id)) {
             hypertable.chunk_prefix = format!("{stem}_hyper_{id}");

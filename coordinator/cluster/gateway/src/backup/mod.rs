@@ -104,9 +104,8 @@ impl Transaction {
 
     /// As `catalog_backup`, without the dirty spans, for which the leader must be asked.
     fn backup_moment(&self) -> Result<CatalogBackup> {
-        let text = "a backup needs a transaction AS OF SYSTEM TIME, of a cluster that is not being restored";
-        let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
-        let time_us = time_us.ok_or_else(|| refused(text))?;
+        self.base.check_not_restoring()?;
+        let time_us = self.as_of_us.ok_or_else(|| refused("a backup needs a transaction AS OF SYSTEM TIME"))?;
         let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
         let format = FORMAT.at(self.cluster.catalog().cluster_version());
         Ok(CatalogBackup { format, time_us, snapshot: self.snapshot().seq(), catalog, known, dirty: BTreeMap::new() })
