@@ -105,3 +105,14 @@ async fn a_key_of_any_type_is_advised_but_a_text_before_a_boolean() {
         session.run(&format!("{statement} DROP TABLE m")).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_generated_key_is_advised_if_it_lacks_the_indexed_column() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE m (time timestamptz, id bigserial, device integer, PRIMARY KEY (id, time))").await;
+    session.run("SELECT create_hypertable('m', 'time'); CREATE INDEX ON m (device, time)").await;
+    let statement = session.value("SELECT seriatim.suggest_dimension('m')").await;
+    assert_eq!(statement, "SELECT add_dimension('public.m', by_hash('id', 2));");
+    session.run(&statement).await;
+}

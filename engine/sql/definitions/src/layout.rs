@@ -50,8 +50,9 @@ impl TableDef {
         let has_slots = |column: &&ColumnDef| {
             crate::placement::slots_of(&arrow::array::new_empty_array(&column.ty.arrow())).is_ok()
         };
-        let columns =
-            segments.chain(self.series(hypertable)).filter(is_possible).filter_map(|id| self.column_by_id(id));
+        let keyed = self.keys.iter().filter(|key| key.is_over_columns()).flat_map(|key| key.columns.iter().copied());
+        let candidates = segments.chain(self.series(hypertable)).chain(keyed);
+        let columns = candidates.filter(is_possible).filter_map(|id| self.column_by_id(id));
         // An integer or a text is more likely to be an id than a boolean or a float before it.
         columns.filter(has_slots).min_by_key(|column| !self.is_found_by_order(column.id))
     }
