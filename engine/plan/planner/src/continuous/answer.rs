@@ -26,7 +26,7 @@ use definitions::{TableChunks, TableDef};
 use functions::error::raise;
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
-use proto::{ChunkId, Error, TimeRanges};
+use proto::{ChunkId, Error, SqlState, TimeRanges};
 use semantics::continuous::in_ranges;
 use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
@@ -182,13 +182,24 @@ impl Rewriter<'_> {
     pub(super) fn source(&self, source: &LogicalPlan, only: Option<&BTreeSet<ChunkId>>) -> Result<LogicalPlan> {
         let rows = match source {
             LogicalPlan::TableScan(scan) => {
-                let (def, chunks) = table(self.scope.relation(&name_of(&scan.table_name)))?;
+                let (def, chunks) = self.readable(&name_of(&scan.table_name))?;
                 let some = only.map(|only| chunks.only(only));
                 self.scan(def, some.unwrap_or(chunks), HypertableProvider::new)?
             }
             lower => self.rewritten(lower.inputs()[0].clone(), Freshness::RealTime)?,
         };
         LogicalPlanBuilder::from(rows).alias(SOURCE)?.build()
+    }
+
+    /// The owner of an aggregate can lose the right to read its hypertable.
+    fn readable(&self, name: &RelationName) -> Result<Table> {
+        match self.scope.relation(name) {
+            Some(Relation::Restricted(part)) => {
+                let text = format!("permission denied for {}", part.shown_as);
+                Err(raise(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text)))
+            }
+            whole => table(whole),
+        }
     }
 
     fn scan(&self, def: Arc<TableDef>, chunks: TableChunks, provider: NewProvider) -> Result<LogicalPlan> {
