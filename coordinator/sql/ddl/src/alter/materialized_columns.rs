@@ -11,8 +11,9 @@ use crate::{Context, Refresh, Upkeep, definition};
 use catalog::{CatalogChange, Relation, ViewDef, errors};
 use definitions::view::ViewQuery;
 use proto::{CommitSeq, Error, Result, TimeRanges};
-use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint, Expr, ExprKind};
+use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint, Expr, ExprKind, QualifiedName};
 use tree::Reader;
+use types::Collation;
 
 /// # Errors
 /// `42809` for another kind of relation; those of the new columns' expressions.
@@ -74,16 +75,26 @@ async fn add_column(
         return skip_or(session, if_not_exists, errors::column_exists(&name, &view.name));
     }
     let (stored, reader) = (view.query.bound()?, Reader::OwnerOf(view.id));
-    let written = column.collation.iter().fold(Expr::clone(written), |value, name| {
-        let location = value.location;
-        Expr::new(ExprKind::CollateClause { arg: Box::new(value), collation: name.clone() }, location)
-    });
+    let catalog = session.catalog().await;
+    let domain = declared_domain(session, &catalog, &column.type_name);
+    let of_type = domain.and_then(|own| catalog.domain(own.oid)?.collation);
     let (extended, collation) = definition::binding(session, |environment| {
-        binder::add_grouped_column(stored, reader, (&name, &column.type_name), &written, environment)
+        let bind = |clause: Option<&QualifiedName>| {
+            let written = clause.into_iter().fold(Expr::clone(written), |value, name| {
+                let location = value.location;
+                Expr::new(ExprKind::CollateClause { arg: Box::new(value), collation: name.clone() }, location)
+            });
+            binder::add_grouped_column(stored, reader, (&name, &column.type_name), &written, environment)
+        };
+        let (extended, derived) = bind(column.collation.as_ref())?;
+        // As in a table, a column without a clause has the collation of its type, and not that of its expression.
+        if column.collation.is_none() && [derived, of_type].into_iter().flatten().any(Collation::is_linguistic) {
+            return bind(Some(&QualifiedName::of(&[of_type.map_or("default", Collation::name)])));
+        }
+        Ok((extended, derived))
     })
     .await?;
-    let (catalog, added) = (session.catalog().await, plain_view::columns_of(&extended).pop());
-    let domain = declared_domain(session, &catalog, &column.type_name);
+    let added = plain_view::columns_of(&extended).pop();
     added.iter().try_for_each(|added| catalog.check_type_usage(session.current_user(), &added.ty, domain))?;
     view.columns.extend(added.map(|added| definitions::ColumnDef { collation, ..added }));
     view.query = ViewQuery::new(extended);
