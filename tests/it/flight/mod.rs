@@ -374,6 +374,9 @@ impl AsyncDB for Scripted {
 fn shown_type(name: &str, ty: &DataType) -> PgType {
     match ty {
         DataType::List(_) if name == "int2vector" => PgType::Int2Vector,
+        DataType::List(item) if name.ends_with("vector") && *item.data_type() == DataType::Float32 => {
+            PgType::Vector(None)
+        }
         DataType::List(item) => PgType::Array(Box::new(shown_type(name, item.data_type()))),
         // A range of times comes in UTC, as a time does.
         DataType::Utf8 => {

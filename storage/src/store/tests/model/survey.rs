@@ -4,6 +4,9 @@ use super::super::*;
 use super::twin::{Kept, Twin};
 use proto::statistics::{ChangesRequest, SampleRequest, ScalarKind};
 
+/// A sample is drawn from no more.
+const SAMPLED_SEGMENTS_MAX: usize = 32;
+
 pub(super) fn check(store: &Store, twin: &Twin, chunk: u32, after: u64) {
     let rows = || twin.committed.iter().filter(move |kept| kept.chunk == chunk);
     let host = |kept: &Kept| kept.row.host.clone().map(proto::Scalar::Text);
@@ -17,7 +20,7 @@ pub(super) fn check(store: &Store, twin: &Twin, chunk: u32, after: u64) {
         assert!(cell.series.as_ref().is_none_or(|series| series.contains(&host(kept).unwrap())), "{:?}", kept.row);
     }
 
-    // A sample that is large enough has every row, but it reads nothing from the bucket.
+    // A sample that is large enough has every row of its segments, but it reads nothing from the bucket.
     if store.reads_bucket(ReplicaId(chunk)) {
         return;
     }
@@ -27,5 +30,11 @@ pub(super) fn check(store: &Store, twin: &Twin, chunk: u32, after: u64) {
     let mut expected = rows().filter(|kept| kept.removed.is_none()).map(|kept| kept.row.time).collect::<Vec<_>>();
     found.sort_unstable();
     expected.sort_unstable();
-    assert_eq!(found, expected);
+    let segments_count = store.core.state.lock().chunks.get(&ReplicaId(chunk)).map_or(0, |it| it.segments.len());
+    if segments_count < SAMPLED_SEGMENTS_MAX {
+        assert_eq!(found, expected);
+    } else {
+        let mut rest = expected.iter();
+        assert!(found.iter().all(|time| rest.any(|other| other == time)), "{found:?} is not part of {expected:?}");
+    }
 }
