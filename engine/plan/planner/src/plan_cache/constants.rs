@@ -11,7 +11,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, Tr
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{InList, Placeholder};
 use datafusion::logical_expr::simplify::SimplifyContext;
-use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::utils::{generate_sort_key, merge_schema};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast, lit,
 };
@@ -104,10 +104,13 @@ pub(super) enum Keys {
 /// `plan` with parameters or literals in the place of its constants.
 ///
 /// # Errors
-/// When a constant has no value in this run.
+/// When a constant has no value in this run, or the plan cannot have parameters.
 pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Result<(LogicalPlan, Vec<Constant>)> {
     let mut lifter = Lifter { evaluator, constants: Vec::new(), parameters_count: 0, known: Vec::new() };
     let lifted = plan.transform_up_with_subqueries(|node| {
+        if has_unequal_keys(&node)? {
+            return Err(declined("window calls whose keys have subqueries with constants"));
+        }
         let place = Place {
             schema: merge_schema(&node.inputs()),
             is_condition: matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_)),
@@ -119,6 +122,16 @@ pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Resu
         if lifter.constants.is_empty() { Ok(node) } else { node.map_data(LogicalPlan::recompute_schema) }
     });
     Ok((lifted?.data, lifter.constants))
+}
+
+/// The calls of one window operator must have equal keys, but each copy of a subquery gets parameters of its own.
+fn has_unequal_keys(node: &LogicalPlan) -> Result<bool> {
+    let LogicalPlan::Window(window) = node else { return Ok(false) };
+    let keys = window.window_expr.iter().filter_map(|call| match call.clone().unalias() {
+        Expr::WindowFunction(call) => Some(generate_sort_key(&call.params.partition_by, &call.params.order_by)),
+        _ => None,
+    });
+    Ok(keys.collect::<Result<Vec<_>>>()?.windows(2).any(|pair| pair[0] != pair[1]))
 }
 
 /// `WITH TIES` is a condition right above a window. One that a user has written is above a select list.
