@@ -1,6 +1,8 @@
 //! Subplans that are computed once, and joins that correct their estimates. A session without these shortcuts is the model.
 
 use crate::cluster::{Cluster, Member, Session, Shape};
+use generators::nesting::nested;
+use std::iter::repeat_n;
 
 const TABLES: &str = "
     CREATE TABLE devices AS SELECT n AS id, n % 7 AS site FROM generate_series(0, 89) n;
@@ -109,6 +111,23 @@ async fn a_subplan_is_computed_once_where_that_is_cheaper() {
 
     twins.cluster.kill(Member::Node(1));
     twins.compare(&by_device).await;
+}
+
+/// The optimizer turns `coalesce` into a CASE, and the schemas above it still have the metadata of its first argument.
+/// The answers are PostgreSQL's.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn nested_copies_of_a_coalesce_are_shared() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let level = "SELECT coalesce(i, '1') AS i FROM (
+        WITH w AS (SELECT x.i FROM t, LATERAL (SELECT * FROM (@) y WHERE y.i = t.i) x)
+        SELECT i FROM w UNION SELECT i FROM w) x";
+    let query = nested("SELECT i FROM t", repeat_n(level, 5));
+    for ty in ["integer", "varchar(3)"] {
+        session.run(&format!("CREATE TABLE t (i {ty}); INSERT INTO t VALUES ('1'), ('2'), (NULL)")).await;
+        assert_eq!(session.lines(&format!("SELECT i FROM ({query}) x WHERE i > '0' ORDER BY i")).await, ["1", "2"]);
+        session.run("DROP TABLE t").await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

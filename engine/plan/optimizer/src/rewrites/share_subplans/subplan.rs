@@ -4,7 +4,8 @@ use crate::cost::Estimator;
 use crate::rewrites::share_subplans::merge::{Merged, Reader};
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::{Column, Result, TableReference, internal_datafusion_err, internal_err};
+use datafusion::common::metadata::FieldMetadata;
+use datafusion::common::{Column, Result, TableReference, assert_eq_or_internal_err, internal_datafusion_err};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType, lit};
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
@@ -87,17 +88,17 @@ fn rows_of(reader: &Reader<'_>, scan: LogicalPlan, names: &HashMap<&Column, Colu
     // Nothing that can fail may see the rows of other readers.
     let rows = if reader.conditions.is_empty() { rows } else { fenced(rows) };
     let wanted = reader.copy.schema();
+    assert_eq_or_internal_err!(reader.columns.len(), wanted.fields().len());
     let exprs = reader.columns.iter().zip(wanted.iter()).map(|(column, (table, field))| {
-        Ok(renamed(Expr::Column(column.clone()))?.alias_qualified(table.cloned(), field.name()))
+        let column = names.get(column).unwrap_or(column);
+        let (_, own) = rows.schema().qualified_field_from_column(column)?;
+        assert_eq_or_internal_err!(own.data_type(), field.data_type(), "a shared subplan differs from its copy");
+        // A copy's schema may have metadata that its expressions have lost, as when `coalesce` has become a CASE.
+        let metadata = (own.metadata() != field.metadata()).then(|| FieldMetadata::new_from_field(field));
+        Ok(Expr::Column(column.clone()).alias_qualified_with_metadata(table.cloned(), field.name(), metadata))
     });
-    let rows = projected(rows, exprs.collect::<Result<_>>()?)?;
-    let mut fields = rows.schema().fields().iter().zip(wanted.fields());
-    let is_alike =
-        fields.all(|(own, wanted)| own.data_type() == wanted.data_type() && own.metadata() == wanted.metadata());
-    match is_alike && reader.columns.len() == wanted.fields().len() {
-        true => Ok(rows),
-        false => internal_err!("a shared subplan has other columns than its copy"),
-    }
+    let exprs = exprs.collect::<Result<_>>()?;
+    projected(rows, exprs)
 }
 
 /// `None` unless `scan` reads a shared subplan.
