@@ -84,6 +84,25 @@ async fn a_clock_that_is_a_year_ahead_for_a_while_drops_nothing_and_leaves_the_h
     assert!(past.err().is_none_or(|error| error.code().is_some_and(|code| code.code() != "72000")));
 }
 
+/// Some of these restarts are so quick that the leader's report on its data nodes is still about the earlier process.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it waits for many restarts or elections"]
+async fn a_restarted_server_is_ready_only_once_its_node_is_in_use() {
+    let mut machines = Machines::on_loopback(&[]);
+    let table = "CREATE TABLE single (time timestamptz NOT NULL, n int);
+        SELECT create_distributed_hypertable('single', 'time', 'n', replication_factor => 1)";
+    machines.start_founders().await.run(table).await;
+    let [leader, follower, _] = roles(&machines).await;
+    let session = machines.until(leader, "SELECT true").await;
+    for _ in 0..40 {
+        tokio::task::block_in_place(|| machines.take(follower).terminate());
+        machines.start(follower);
+        machines.until_http(follower, "/readyz", "ready").await;
+        session.run("BEGIN; INSERT INTO single SELECT '2026-01-01', generate_series(1, 30); COMMIT").await;
+    }
+    assert_eq!(session.number("SELECT count(*) FROM single").await, 40 * 30);
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_new_server_at_the_address_of_a_dead_one_is_not_taken_for_its_new_disk() {
     // The leader calls the dead server's node again and again before the new server can announce its own.

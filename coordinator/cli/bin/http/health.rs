@@ -51,8 +51,14 @@ impl Condition for Standing {
         let Some(cluster) = cluster.filter(|_| self.server.is_serving()) else {
             return Err(refusal(&self.coordinator).message);
         };
-        match cluster.unreachable_nodes(UNREACHABLE_MAX).first() {
-            Some(node) => Err(format!("it cannot reach data node \"{node}\", but the leader can")),
+        if let Some(node) = cluster.unreachable_nodes(UNREACHABLE_MAX).first() {
+            return Err(format!("it cannot reach data node \"{node}\", but the leader can"));
+        }
+        // After a quick restart, the leader's report may still be about the earlier process.
+        let catalog = cluster.catalog();
+        let own = catalog.servers().get(self.coordinator.introduce().member).and_then(|server| server.nodes.first());
+        match own.filter(|name| catalog.node(name).is_ok_and(|node| node.available) && !cluster.node_up(name)) {
+            Some(name) => Err(format!("the leader has not connected to data node \"{name}\" yet")),
             None => Ok(()),
         }
     }
