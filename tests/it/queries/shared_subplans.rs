@@ -116,7 +116,7 @@ async fn a_subplan_is_computed_once_where_that_is_cheaper() {
 /// The optimizer turns `coalesce` into a CASE, and the schemas above it still have the metadata of its first argument.
 /// The answers are PostgreSQL's.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn nested_copies_of_a_coalesce_are_shared() {
+async fn nested_copies_of_a_coalesce_keep_their_answers() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     let level = "SELECT coalesce(i, '1') AS i FROM (
