@@ -35,6 +35,22 @@ async fn stable_routines_and_sorted_rows_need_no_run_for_each_row() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_volatile_count_needs_no_run_for_each_row() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(SETUP).await;
+    let inner = "SELECT k FROM small WHERE k < g ORDER BY k DESC OFFSET 1 + floor(random()) LIMIT 1 + floor(random())";
+    for sql in [
+        format!("SELECT sum(k) FROM generate_series(1, 1000) g, LATERAL ({inner}) l"),
+        format!("SELECT sum(({inner})) FROM generate_series(1, 1000) g"),
+    ] {
+        assert_eq!(session.value(&sql).await, "7956", "{sql}");
+        let runs = runs_count(&session, &sql).await;
+        assert!((2..500).contains(&runs), "{runs} runs for {sql}");
+    }
+}
+
 /// The first outer row runs alone and the next eight together, but the limit needs only three.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn calls_beyond_a_limit_leave_no_trace() {

@@ -9,6 +9,9 @@ use datafusion::logical_expr::logical_plan::{
 };
 use std::sync::Arc;
 
+/// The name of the one row that has a volatile LIMIT and OFFSET.
+pub const VOLATILE_COUNTS: &str = "volatile counts";
+
 pub struct SharedRows {
     id: MaterializedCteId,
     name: String,

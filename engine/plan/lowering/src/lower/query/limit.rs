@@ -15,13 +15,10 @@ use datafusion::logical_expr::{Expr, Limit, LogicalPlan, SortExpr, cast, lit, wh
 use functions::internal::rows_needed::{ROWS_NEEDED, rows_needed};
 use functions::{call, raise};
 use proto::Error;
-use semantics::plans::shared_rows::SharedRows;
+use semantics::plans::shared_rows::{SharedRows, VOLATILE_COUNTS};
 use semantics::plans::{all_columns, projected};
 use std::sync::Arc;
 use tree::ExprKind;
-
-/// The name of the shared row.
-const VOLATILE_COUNTS: &str = "volatile counts";
 
 pub(super) fn takes_two_steps(query: &tree::Query) -> bool {
     let mut reads_rows = false;

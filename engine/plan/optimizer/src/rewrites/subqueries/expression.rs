@@ -10,6 +10,7 @@ use crate::rewrites::subqueries::outer::{bound, from_inside, once, once_if_read,
 use crate::rewrites::subqueries::outer_order::{Reader, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Numbers, has_fixed_rows};
+use crate::rewrites::subqueries::volatile_counts::moved_out;
 use arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
@@ -384,13 +385,20 @@ impl<'a> Lifter<'a> {
 
     pub fn apply(&self, outer: LogicalPlan, inner: LogicalPlan, kind: Kind, guard: Option<Column>) -> Result<Apply> {
         let keys = used(&inner, outer.schema())?;
-        let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let why = match self.unnest {
             _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
             _ if self.is_in_turn => "a join would not take the outer rows in their order",
             true => unnest::obstacle(&inner, outer.schema(), self.tables)?,
             false => "unnesting is off",
         };
+        let may_batch = !keys.is_empty() && shortcuts(self.config).allows(Shortcut::SubqueryBatches);
+        let (keys, outer, inner) =
+            if may_batch && let Some((outer, inner)) = moved_out(&outer, &inner, guard.as_ref(), &self.numbers)? {
+                (used(&inner, outer.schema())?, outer, inner)
+            } else {
+                (keys, outer, inner)
+            };
+        let (number, repeatable) = (self.numbers.next(), plan_may(Rewrite::Repeat, &inner));
         let row = Arc::new(Schema::new(self.fields(&outer, &keys)?));
         let inner = bound(inner, &keys, Arc::clone(&row), number)?;
         Apply::new(Parts { outer, inner, kind, number, keys, row, guard, repeatable, why })

@@ -418,6 +418,7 @@ impl Lifter<'_> {
     fn for_each_row(&self, left: LogicalPlan, right: LogicalPlan, kind: Kind, wanted: &[Expr]) -> Result<LogicalPlan> {
         // The optimizer would leave a condition above if the right side has a column of the same name.
         let conditions = wanted.iter().filter(|it| reads_only(it, left.schema())).cloned().collect();
-        Ok(self.apply(filtered(left, conditions)?, right, kind, None)?.node())
+        let columns = [left.schema().columns(), right.schema().columns()].concat();
+        narrowed(self.apply(filtered(left, conditions)?, right, kind, None)?.node(), columns)
     }
 }

@@ -11,7 +11,8 @@
 //!   `seal_subqueries` hides its inner plan from the optimizer, [`physical`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   finds the distinct outer values (`work`, `resources::memo`). It `runs` the plan for one of them or for a `batch`, as `pace`
 //!   says, and adds what was `found` to the outer rows. `buffer_shared_rows` lets the plan read a WITH query.
-//!   Runs for single rows share `idle_plans`, which soon read small tables from memory (`kept_scans`).
+//!   Runs for single rows share `idle_plans`, which soon read small tables from memory (`kept_scans`). A volatile plan has only such
+//!   runs, unless all that is volatile in it can move to the outer row (`volatile_counts`).
 //!
 //! An ordinary join becomes an `Apply` too, if a LIMIT must be able to stop its `endless` recursion.
 //!
@@ -49,6 +50,7 @@ mod runs;
 pub(super) mod seal_subqueries;
 mod tables;
 mod unnest;
+mod volatile_counts;
 mod wanted;
 mod work;
 
