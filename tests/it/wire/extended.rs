@@ -376,3 +376,30 @@ async fn pipelined_constants_outlive_their_cached_statement() {
         assert_eq!(session.number("SELECT sum(n) FROM t").await, 10);
     }
 }
+
+/// The tags and the values are PostgreSQL's.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_only_row_of_pipelined_inserts_may_meet_a_stored_one() {
+    let server = Server::start().await;
+    let (session, (mut client, _)) = (server.connect().await, raw_login(&server));
+    session.run("CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10)").await;
+    for (action, tag, value) in [
+        ("NOTHING", "INSERT 0 0", 10),
+        ("UPDATE SET v = 0 WHERE t.v < excluded.v", "INSERT 0 0", 10),
+        ("UPDATE SET v = 0 WHERE t.v < $1", "INSERT 0 0", 10),
+        ("UPDATE SET v = t.v + excluded.v WHERE t.v > excluded.v", "INSERT 0 1", 13),
+        ("UPDATE SET v = t.v + $1", "INSERT 0 1", 16),
+    ] {
+        client.parse("", &format!("INSERT INTO t SELECT 1, $1::int WHERE $1 = 3 ON CONFLICT (k) DO {action}"), &[]);
+        for n in 1..=6 {
+            client.bind("", "", &[Some(&n.to_string())], false);
+            client.execute("", 0);
+        }
+        client.sync();
+        let completed = client.read_until('Z').into_iter().filter(|message| message.tag == 'C');
+        let found = completed.map(|message| String::from_utf8_lossy(&message.body).replace('\0', ""));
+        let expected = (1..=6).map(|n| if n == 3 { tag } else { "INSERT 0 0" });
+        assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{action}");
+        assert_eq!(session.number("SELECT sum(v) FROM t").await, value, "{action}");
+    }
+}

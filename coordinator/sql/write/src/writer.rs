@@ -45,7 +45,7 @@ pub struct Writer {
     pub(crate) returned: Option<Box<Returned>>,
     /// The last rows that replaced others.
     pub successors: Option<RecordBatch>,
-    /// The incoming rows that ON CONFLICT has neither inserted nor used for an update, if there were several.
+    /// The incoming rows that ON CONFLICT has neither inserted nor used for an update.
     pub(crate) skipped: RowSet,
     pub rows_count: u64,
 }

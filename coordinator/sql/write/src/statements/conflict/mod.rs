@@ -262,7 +262,11 @@ impl Upsert<'_> {
         // A wrong guess at the outcome would compute the row's defaults twice.
         let wants_row = writer.returned.is_some() || !table.foreign_keys.is_empty() || !self.conflict.always_writes;
         let statement = KeyedStatement { table, query, params, proposed: Some(&row), is_delete: false, wants_row };
-        plan.run(session, statement, writer).await
+        let has_run = plan.run(session, statement, writer).await?;
+        if has_run && writer.rows_count == 0 {
+            writer.skipped.insert(0);
+        }
+        Ok(has_run)
     }
 
     /// `false`: nothing is written. The nodes replace no row of this transaction, and none that is newer than its snapshot.
