@@ -91,6 +91,25 @@ async fn values_that_outgrow_their_text_end_at_the_limit_of_the_role() {
     assert!(cluster.peak_memory_mib() < PEAK_MIB_MAX, "{} MiB", cluster.peak_memory_mib());
 }
 
+/// The answers are PostgreSQL's.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn nested_calls_hold_no_copies_of_a_long_constant() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--memory", "512MiB"]).await;
+    let session = cluster.connect().await;
+    session.run("CREATE FUNCTION same(x text, int) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN x; END'").await;
+    let rows = "FROM generate_series(1, 1) i";
+    for kind in ["replace(@, i::text, '')", "rtrim(@, i::text)", "same(@, i)"] {
+        let value = nested("repeat('x', 10000000)", repeat_n(kind, 80));
+        assert_eq!(session.value(&format!("SELECT left({value}, 1) {rows}")).await, "x", "{kind}");
+        assert!(cluster.peak_memory_mib() < PEAK_MIB_MAX, "{} MiB for {kind}", cluster.peak_memory_mib());
+    }
+    // Calls that differ only at the end of a constant are not taken for each other.
+    let [a, b] = ["a", "b"].map(|end| format!("right(i || '{}{end}', 1)", "x".repeat(5000)));
+    let sql = format!("SELECT {a}, {b}, max({a}), max({b}) {rows} GROUP BY 1, 2");
+    assert_eq!(session.rows(&sql).await, [["a", "b", "a", "b"].map(|end| Some(end.to_owned()))]);
+}
+
 /// Compiling all the patterns takes many minutes.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_timeout_stops_the_check_of_a_rule_file() {

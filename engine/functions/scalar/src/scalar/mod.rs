@@ -6,6 +6,7 @@
 //! gets the binder's, in a constant argument.
 
 pub mod copies;
+pub mod names;
 pub(crate) mod order;
 pub mod output;
 pub mod slices;
@@ -368,6 +369,10 @@ impl ScalarUDFImpl for Function {
 
     fn aliases(&self) -> &[String] {
         &self.aliases
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        Ok(names::of_call(self.name, args))
     }
 
     fn signature(&self) -> &Signature {

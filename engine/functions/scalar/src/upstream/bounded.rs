@@ -3,6 +3,7 @@
 use super::long_operands;
 use crate::options::allowance_of;
 use crate::raise;
+use crate::scalar::names::shortened;
 use crate::scalar::slices::{in_slices, slice_rows, value_bytes};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
@@ -72,7 +73,7 @@ impl ScalarUDFImpl for Bounded {
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
-        self.0.inner().schema_name(args)
+        self.0.inner().schema_name(args).map(shortened)
     }
 
     fn signature(&self) -> &Signature {

@@ -10,7 +10,7 @@ use arrow::compute::{concat, take};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{
-    ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 use functions::raise;
 use functions::rows::reshaped;
@@ -114,6 +114,10 @@ functions::hashed_by!(RoutineFunction, |it| &it.name);
 impl ScalarUDFImpl for RoutineFunction {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        Ok(functions::scalar::names::of_call(self.name(), args))
     }
 
     fn signature(&self) -> &Signature {

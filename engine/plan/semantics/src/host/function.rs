@@ -200,6 +200,10 @@ impl ScalarUDFImpl for HostFunction {
         &self.target.name
     }
 
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        Ok(functions::scalar::names::of_call(self.name(), args))
+    }
+
     fn signature(&self) -> &Signature {
         &self.signature
     }
