@@ -168,7 +168,8 @@ async fn the_nearest_rows_are_found_without_reading_the_history() {
 
 /// Volatile subqueries over the outer value `n`, with all kinds of operators.
 const VOLATILE: [&str; 9] = [
-    "SELECT rank() OVER (ORDER BY time) FROM metrics WHERE device = n % 30 ORDER BY 1 DESC LIMIT 2 + floor(random())::int",
+    "SELECT rank() OVER (ORDER BY time) FROM metrics WHERE device = n % 30 AND random() < 2
+     ORDER BY 1 DESC LIMIT 2 + floor(random())::int",
     "SELECT count(*) FROM metrics m JOIN placed p USING (device) WHERE m.device < n % 9 AND random() < 2",
     "SELECT count(*) FROM metrics m JOIN placed p ON m.temp + n % 9 = p.device + p.temp AND random() < 2",
     "SELECT sum(x) FROM generate_series(1, n % 4) x, generate_series(1, 3) y WHERE random() < 2",
