@@ -4,6 +4,8 @@
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
+use functions::arrays::quantified::{ALL, ANY};
+use functions::keys::nested_keys::{ELEMENT_KEYS, NESTED_KEY};
 use functions::types::{Class, class};
 use lowering::routine::{FoldResult, RoutineFunction};
 use semantics::continuous::bucket_of;
@@ -53,7 +55,7 @@ pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
 fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class]) -> bool {
     match (name, arguments) {
         ("", _) => classes.first() == classes.last(),
-        _ if functions::ranges::is_of_ranges(name) => true,
+        _ if functions::ranges::is_of_ranges(name) || is_of_arrays(name) => true,
         ("date_trunc", [_, _, _]) | ("to_timestamp", [_]) => true,
         ("extract" | "date_part", [Expr::Literal(ScalarValue::Utf8(Some(unit)), _), _]) => {
             unit.eq_ignore_ascii_case("epoch")
@@ -67,6 +69,13 @@ fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class
                 || hyperfunctions::is_accessor(name)
         }
     }
+}
+
+/// Whether the function only moves, counts or compares the elements of arrays, and prints none.
+fn is_of_arrays(name: &str) -> bool {
+    (name.starts_with("array_") && !name.starts_with("array_to_"))
+        || ["cardinality", "even_array", "inner_array", "trim_array", ANY, ALL, NESTED_KEY, ELEMENT_KEYS]
+            .contains(&name)
 }
 
 fn element_class(ty: &DataType) -> Class {
