@@ -277,10 +277,14 @@ impl<'a> Lifter<'a> {
         self.answered(asked, place)
     }
 
+    pub fn may_join(&self, inner: &LogicalPlan) -> bool {
+        self.unnest && !stops_recursion(inner)
+    }
+
     pub fn answered(&self, asked: Asked, place: &mut Place<'_>) -> Result<Expr> {
         let Asked { question, inner, negated } = asked;
         let turned = |answer: Expr| if negated { !answer } else { answer };
-        if self.unnest && !question.is_asked_once(&inner, place.input.schema())? {
+        if self.may_join(&inner) && !question.is_asked_once(&inner, place.input.schema())? {
             let marked = unnest::mark(&place.asking(self), &question, &inner, place.truth && !negated)?;
             Shortcut::Unnest.note(marked.is_some());
             if let Some((input, mark)) = marked {
@@ -365,7 +369,7 @@ impl<'a> Lifter<'a> {
             if !is_volatile && all_nodes(&inner, |node| !node.expressions().iter().any(calls_session)) {
                 return once_if_read(inner, self.numbers.next());
             }
-        } else if self.unnest && !stops_recursion(&inner) {
+        } else if self.may_join(&inner) {
             let found = unnest::looked_up(&place.asking(self), &inner, Kind::Value)?;
             Shortcut::Unnest.note(found.is_some());
             if let Some((input, mut values)) = found {

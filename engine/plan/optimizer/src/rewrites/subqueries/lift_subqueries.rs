@@ -15,7 +15,7 @@ use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::orders::{LookupJoin, Orders};
 use crate::rewrites::subqueries::outer::{from_inside, from_outside, once, used};
-use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, ordered_side, stops_recursion};
+use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, ordered_side};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
 use crate::rewrites::subqueries::wanted;
@@ -276,7 +276,7 @@ impl Lifter<'_> {
     /// A question of a WHERE as a semi or anti join.
     fn semi(&self, asked: &Asked, input: &LogicalPlan, wanted: &[Expr]) -> Result<Option<LogicalPlan>> {
         let Asked { question, inner, negated } = asked;
-        match !self.unnest || question.is_asked_once(inner, input.schema())? {
+        match !self.may_join(inner) || question.is_asked_once(inner, input.schema())? {
             true => Ok(None),
             false => unnest::semi(&self.asking(input, None, wanted), question, inner, *negated),
         }
@@ -396,7 +396,7 @@ impl Lifter<'_> {
         };
         let kind = Kind::Rows { left: join.join_type == JoinType::Left };
         let alone = used(&right, left.schema())?.is_empty();
-        let may_join = self.unnest && !stops_recursion(&right);
+        let may_join = self.may_join(&right);
         // The first row of each key is found in one pass; a join would number all of them.
         if may_join
             && !alone
