@@ -32,6 +32,8 @@ pub enum Obstacle {
     Constraint(String),
     /// The statement names a row by a `ctid` that the row no longer has. Only a new read of the row helps.
     MovedRow,
+    /// The rows that the statement has read have moved since. Another run finds them, also at the same snapshot.
+    OldAddress,
 }
 
 /// The table, and the column, whose rule a row breaks.
@@ -155,7 +157,7 @@ impl Error {
     pub fn blocked_by(&self) -> Option<&TxnId> {
         match self.obstacle.as_deref()? {
             Obstacle::Transaction(txn) => Some(txn),
-            Obstacle::Constraint(_) | Obstacle::MovedRow => None,
+            Obstacle::Constraint(_) | Obstacle::MovedRow | Obstacle::OldAddress => None,
         }
     }
 
@@ -175,11 +177,16 @@ impl Error {
         self.obstacle.as_deref() == Some(&Obstacle::MovedRow)
     }
 
+    /// See [`Obstacle::OldAddress`].
+    pub fn has_old_address(&self) -> bool {
+        self.obstacle.as_deref() == Some(&Obstacle::OldAddress)
+    }
+
     /// The constraint that a row violates.
     pub fn violates(&self) -> Option<&str> {
         match self.obstacle.as_deref()? {
             Obstacle::Constraint(name) => Some(name),
-            Obstacle::Transaction(_) | Obstacle::MovedRow => None,
+            Obstacle::Transaction(_) | Obstacle::MovedRow | Obstacle::OldAddress => None,
         }
     }
 

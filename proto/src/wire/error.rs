@@ -22,11 +22,11 @@ pub(super) fn to_status(error: Error) -> Status {
 
 pub(super) fn to_failure(error: Error) -> v1::Failure {
     let reaction = REACTIONS.iter().position(|r| *r == error.reaction).unwrap_or_default() as u32;
-    let has_moved_row = error.has_moved_row();
+    let (has_moved_row, has_old_address) = (error.has_moved_row(), error.has_old_address());
     let (blocker, constraint) = match error.obstacle.map(|obstacle| *obstacle) {
         Some(Obstacle::Transaction(txn)) => (Some(txn_to(txn)), None),
         Some(Obstacle::Constraint(name)) => (None, Some(cut(name))),
-        Some(Obstacle::MovedRow) | None => (None, None),
+        Some(Obstacle::MovedRow | Obstacle::OldAddress) | None => (None, None),
     };
     v1::Failure {
         code: error.code.as_str().to_owned(),
@@ -39,6 +39,7 @@ pub(super) fn to_failure(error: Error) -> v1::Failure {
         blocker,
         constraint,
         has_moved_row,
+        has_old_address,
         names_node: error.names_node,
     }
 }
@@ -46,6 +47,7 @@ pub(super) fn to_failure(error: Error) -> v1::Failure {
 pub(super) fn from_failure(failure: v1::Failure) -> Error {
     let blocker = failure.blocker.and_then(|txn| txn_from(Some(txn)).ok()).map(Obstacle::Transaction);
     let moved_row = failure.has_moved_row.then_some(Obstacle::MovedRow);
+    let moved = moved_row.or(failure.has_old_address.then_some(Obstacle::OldAddress));
     Error {
         code: SqlState::parse(&failure.code),
         message: failure.message,
@@ -55,7 +57,7 @@ pub(super) fn from_failure(failure: v1::Failure) -> Error {
         position: failure.position,
         location: None,
         reaction: REACTIONS.get(failure.reaction as usize).copied().unwrap_or(Reaction::Report),
-        obstacle: blocker.or(failure.constraint.map(Obstacle::Constraint)).or(moved_row).map(Box::new),
+        obstacle: blocker.or(failure.constraint.map(Obstacle::Constraint)).or(moved).map(Box::new),
         place: None,
         names_node: failure.names_node,
     }

@@ -166,7 +166,7 @@ impl Core {
         let chunk = state.chunks.get(&id);
         for (part, rows) in &removal.parts {
             let held = own.and_then(|own| own.rows_of(*part)).or_else(|| chunk?.rows_of(*part));
-            let held = held.ok_or(StorageError::Conflict(id))?;
+            let held = held.ok_or(StorageError::OldAddress(id))?;
             if rows.max().is_some_and(|row| u64::from(row) >= held) {
                 return Err(StorageError::BadWrite(format!("part {} of chunk {id} has {held} rows", part.0)));
             }

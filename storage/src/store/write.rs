@@ -141,7 +141,9 @@ impl Store {
             let before = relocations();
             let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
             match addressed.collect::<Result<Vec<_>>>().and_then(|writes| self.add(txn, sub, seq, writes)) {
-                Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => {
+                Err(StorageError::Conflict(_) | StorageError::OldAddress(_))
+                    if lookups < LOOKUPS_MAX && relocations() != before =>
+                {
                     proto::mark!("retry: rows moved while they were looked up");
                     lookups += 1
                 }

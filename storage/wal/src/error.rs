@@ -58,9 +58,13 @@ pub enum StorageError {
     #[error("duplicate key value violates unique constraint \"{key}\"")]
     Duplicate { key: String, detail: String },
 
-    /// Rows to be removed were removed or moved by somebody else since they were read.
+    /// Rows to be removed were removed by somebody else since they were read.
     #[error("could not serialize access due to concurrent update")]
     Conflict(ReplicaId),
+
+    /// A write names rows in a part that is gone, and the store cannot tell where they are now.
+    #[error("could not serialize access: the rows that were read have moved")]
+    OldAddress(ReplicaId),
 
     #[error("the row with the ctid {0} has been moved")]
     RowMoved(proto::Tid),
@@ -148,7 +152,9 @@ impl From<StorageError> for proto::Error {
             StorageError::Fenced { .. } => (SqlState::ADMIN_SHUTDOWN, Reaction::Abort),
             StorageError::SnapshotTooOld { .. } => (SqlState::SNAPSHOT_TOO_OLD, Reaction::Abort),
             StorageError::Duplicate { .. } => (SqlState::UNIQUE_VIOLATION, Reaction::Report),
-            StorageError::Conflict(_) | StorageError::Overtaken => (SqlState::SERIALIZATION_FAILURE, Reaction::Abort),
+            StorageError::Conflict(_) | StorageError::OldAddress(_) | StorageError::Overtaken => {
+                (SqlState::SERIALIZATION_FAILURE, Reaction::Abort)
+            }
             StorageError::RowMoved(_) => (SqlState::SERIALIZATION_FAILURE, Reaction::Report),
             StorageError::NoCtidsLeft => (SqlState::PROGRAM_LIMIT_EXCEEDED, Reaction::Report),
             StorageError::LockTimeout { .. } => (SqlState::LOCK_NOT_AVAILABLE, Reaction::Abort),
@@ -168,6 +174,7 @@ impl From<StorageError> for proto::Error {
             ),
             StorageError::RowMoved(_) => proto::Error { obstacle: Some(Box::new(proto::Obstacle::MovedRow)), ..text }
                 .hint("Read the row's ctid again, or name the row by a key."),
+            StorageError::OldAddress(_) => proto::Error { obstacle: Some(Box::new(proto::Obstacle::OldAddress)), ..text },
             StorageError::Unsupported(_) => text.hint("Store the values as text or jsonb."),
             StorageError::LockTimeout { holder, .. } => text.blocker(holder),
             StorageError::Locked { .. } => text.hint("Stop that process first."),

@@ -1,4 +1,4 @@
-//! Tiered chunks in real processes: `failures` of the bucket and of servers, `backups` and slots, and the upkeep of `replicas`.
+//! Tiered chunks in real processes: `failures` of the bucket and of servers, `backups` and slots, the upkeep of `replicas`, and `writing`.
 //! `bucket` is an S3 server behind a `proxy`.
 
 mod backups;
@@ -10,6 +10,7 @@ pub mod proxy;
 mod reading;
 mod replicas;
 pub mod scripts;
+mod writing;
 
 use crate::cluster::{Machines, Session, binary, outcome_of, until_true};
 use crate::replicas::until;

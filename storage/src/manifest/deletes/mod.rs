@@ -3,7 +3,7 @@
 //!
 //! An address is a part and a row. A part is a segment or a batch (one write of one transaction); a row is its position
 //! in the part, from 0. Sealing and merging move rows into other parts, so an address is good only as long as its part
-//! exists; whoever removes rows by address finds out when it does not (`StorageError::Conflict`).
+//! exists; whoever removes rows by address finds out when it does not (`StorageError::OldAddress`).
 //!
 //! Invariants
 //! - No row is removed by two transactions: the second is refused while the first is open or committed.

@@ -74,9 +74,9 @@ impl Store {
                 break;
             }
             match self.add_decoded(txn, writes, staging, probes) {
-                Err(error @ (StorageError::Conflict(_) | StorageError::Duplicate { .. })) => {
-                    refused = Some((removals, error))
-                }
+                Err(
+                    error @ (StorageError::Conflict(_) | StorageError::OldAddress(_) | StorageError::Duplicate { .. }),
+                ) => refused = Some((removals, error)),
                 added => return added,
             }
         }

@@ -30,7 +30,7 @@ impl Store {
     /// A body that names on every replica the rows whose addresses the write has.
     ///
     /// # Errors
-    /// `Conflict` when one of them is not at its address any more.
+    /// `OldAddress` when one of them is not at its address any more.
     pub fn identify(&self, txn: TxnId, claim: &ChunkWrite) -> Result<Bytes, StorageError> {
         let (id, mut rows) = (claim.chunk, Arc::new(Removal::decode(&claim.body)?));
         loop {
@@ -42,7 +42,7 @@ impl Store {
                 return Ok(identity::encode(&groups));
             }
             if !self.core.state.lock().relocations.translate(id, &mut rows) {
-                return Err(StorageError::Conflict(id));
+                return Err(StorageError::OldAddress(id));
             }
             proto::mark!("retry: rows moved while they were identified");
         }
@@ -218,13 +218,13 @@ impl Core {
     /// What open transactions hold in the chunk, as far as it matters to the write.
     ///
     /// # Errors
-    /// `Conflict` when one of the parts has gone. Claims have followed its rows, so all would look free at their old addresses.
+    /// `OldAddress` when one of the parts has gone. Claims have followed its rows, so all would look free at their old addresses.
     fn claims(&self, txn: TxnId, write: &ChunkWrite, parts: &BTreeSet<Part>) -> Result<Vec<(Claim, Arc<Removal>)>> {
         let state = self.state.lock();
         let (own, chunk) = (state.staged(txn, write.chunk), state.chunks.get(&write.chunk));
         let rows_of = |part: Part| own.and_then(|own| own.rows_of(part)).or_else(|| chunk?.rows_of(part));
         if parts.iter().any(|part| rows_of(*part).is_none()) {
-            return Err(StorageError::Conflict(write.chunk));
+            return Err(StorageError::OldAddress(write.chunk));
         }
         let mut claims = Vec::new();
         for (holder, entry) in state.txns.iter() {

@@ -72,7 +72,7 @@ fn removals_move_along_and_old_addresses_are_refused() {
     assert_eq!((read(&store, 1, 4).unwrap().len(), read(&store, 1, 5).unwrap().len()), (400, 360));
     assert!(read(&store, 1, 5).unwrap().iter().all(|row| row.number.unwrap() % 10 != 3));
     let moved = store.stage(txn(6), SubTxn::FIRST, vec![removal(1, &[old[0].1])]);
-    assert!(matches!(moved, Err(StorageError::Conflict(_))));
+    assert!(matches!(moved, Err(StorageError::OldAddress(_))));
     let store = after_crash(&vfs, store);
     assert_eq!((read(&store, 1, 4).unwrap().len(), read(&store, 1, 5).unwrap().len()), (400, 360));
     store.close().unwrap();
@@ -200,7 +200,7 @@ fn writers_readers_and_merges_go_on_side_by_side() {
             }
             match store.stage(txn(number), SubTxn::FIRST, writes) {
                 Ok(()) => store.commit(txn(number), CommitSeq(number), CommitMode::OnePhase).unwrap(),
-                Err(StorageError::Conflict(_)) => store.abort(txn(number)).unwrap(),
+                Err(StorageError::OldAddress(_)) => store.abort(txn(number)).unwrap(),
                 Err(error) => panic!("{error}"),
             }
             store.seal(ReplicaId(1)).unwrap();

@@ -80,7 +80,7 @@ fn rows_move_although_their_addresses_are_held_and_old_ones_are_refused() {
     store.seal_sorted(CHUNK, &by_number()).unwrap();
     assert_eq!(orders(&vfs, CHUNK).into_values().collect::<Vec<_>>(), [[NUMBER, TIME]]);
     let moved = store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &[old[0].1])]);
-    assert!(matches!(moved, Err(StorageError::Conflict(CHUNK))));
+    assert!(matches!(moved, Err(StorageError::OldAddress(CHUNK))));
     store.abort(txn(2)).unwrap();
     remove(&store, 3, |row| *row == old[0].0);
     assert_eq!(read(&store, 1, 3).unwrap().len(), 99);

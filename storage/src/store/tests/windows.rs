@@ -297,7 +297,7 @@ fn equal_rows_that_move_during_a_search_are_not_taken_twice() {
     let found = store.core.equal_rows(txn(17), &claim).unwrap();
     store.seal_sorted(CHUNK, &layout()).unwrap();
     assert_eq!(counts(&store), (1, 0));
-    assert!(matches!(store.core.choose_rows(txn(17), claim.clone(), found), Err(StorageError::Conflict(_))));
+    assert!(matches!(store.core.choose_rows(txn(17), claim.clone(), found), Err(StorageError::OldAddress(_))));
     store.stage(txn(17), SubTxn::FIRST, vec![claim]).unwrap();
     store.commit(txn(17), CommitSeq(17), CommitMode::OnePhase).unwrap();
     assert_eq!(read(&store, 1, 17).unwrap(), [rows, round(16)].concat());

@@ -1,8 +1,8 @@
 //! A statement that lost a race runs again, as a whole and only at READ COMMITTED. It has told the client nothing yet. What it
 //! wrote, set, announced and noticed is rolled back, and it sees what others have committed meanwhile.
 //!
-//! At the higher levels the transaction may have acted on its snapshot, so the statement fails with `40001`. Only after a deadlock
-//! does it run again there too, on the same snapshot.
+//! At the higher levels the transaction may have acted on its snapshot, so the statement fails with `40001`. Only after a deadlock,
+//! or if its rows have moved, does it run again there too, on the same snapshot.
 //!
 //! Losers run again one at a time, in the queue at their rows. Otherwise each commit would make all of them lose once more.
 //! Statements that name one row in different ways are in different queues, and the faster kind would always win. So one that keeps
@@ -23,6 +23,8 @@ const RACES_MAX: u32 = 1000;
 const DEADLOCKS_MAX: u32 = 3;
 /// Of a statement whose transaction had nothing before it.
 const OWN_DEADLOCKS_MAX: u32 = 30;
+/// Rows seldom move twice during one statement.
+const MOVES_MAX: u32 = 3;
 /// Of ON CONFLICT, which may not see the key it meets.
 const DUPLICATES_MAX: u32 = 12;
 /// Races that are repeated at once.
@@ -127,7 +129,8 @@ impl Start {
         }
         let reads_committed = txn.block.reads_committed();
         let lost = match error.code {
-            SqlState::SERIALIZATION_FAILURE => reads_committed && self.races < RACES_MAX && !error.has_moved_row(),
+            SqlState::SERIALIZATION_FAILURE if reads_committed => self.races < RACES_MAX && !error.has_moved_row(),
+            SqlState::SERIALIZATION_FAILURE => self.races < MOVES_MAX && error.has_old_address(),
             SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
                 upserts && reads_committed && self.duplicates < DUPLICATES_MAX
             }

@@ -330,7 +330,7 @@ impl Life {
                 work.removed.extend(fresh);
             }
             Err(error) => {
-                let outdated = matches!(error, StorageError::Conflict(_)) && remembered;
+                let outdated = matches!(error, StorageError::Conflict(_) | StorageError::OldAddress(_)) && remembered;
                 let locked = matches!(error, StorageError::LockTimeout { .. } | StorageError::Conflict(_)) && taken;
                 let dropped = matches!(error, StorageError::ChunkDropped(_)) && self.twin.dropped.contains(&chunk);
                 assert!(outdated || locked || dropped, "{error}");
