@@ -25,6 +25,8 @@ use syntax::ast::{
 enum Target {
     /// A table, a view or a sequence of the role's own.
     Relation(Name),
+    /// The same, but the statement will not change it.
+    Unchanged(Name),
     /// A table on which the role has this privilege, if only for a column.
     Granted(Name, Privilege),
     /// The table that has this index.
@@ -57,7 +59,8 @@ impl Locks {
                 let Some(key) = key else { continue };
                 // Whoever changes a tree of partitions keeps its writers out. Two that began with less would deadlock.
                 let is_tree = newest.table_by_id(key).is_some_and(|root| root.is_partitioned());
-                let lock = (key, if is_tree { Mode::ShareRowExclusive.max(*mode) } else { *mode });
+                let changes_tree = is_tree && !matches!(target, Target::Unchanged(_));
+                let lock = (key, if changes_tree { Mode::ShareRowExclusive.max(*mode) } else { *mode });
                 if !held.contains(&lock) {
                     wanted.push(lock);
                 }
@@ -91,6 +94,9 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
     match statement {
         DdlStmt::CreateTable(create) => of_new_table(create),
         DdlStmt::AlterTable(alter) if alter.kind != ObjectType::Table => vec![relation(&alter.name, AccessExclusive)],
+        DdlStmt::AlterTable(alter) if alter.commands.iter().all(is_ignored) => {
+            vec![(Target::Unchanged(alter.name.schema_and_name()), ShareUpdateExclusive)]
+        }
         DdlStmt::AlterTable(alter) => {
             let added = alter.commands.iter().flat_map(|command| match command {
                 AlterTableCmd::AddColumn { column, .. } => &column.constraints[..],
@@ -143,6 +149,10 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
         }
         _ => Vec::new(),
     }
+}
+
+fn is_ignored(command: &AlterTableCmd) -> bool {
+    matches!(command, AlterTableCmd::AlterColumn { change: ColumnChange::Storage, .. })
 }
 
 fn of_command(command: &AlterTableCmd) -> Mode {
@@ -210,7 +220,7 @@ impl Target {
     fn find(&self, session: &dyn Context, catalog: &CatalogState) -> Option<Subject> {
         let (caller, role) = (session.caller(), session.current_user());
         let (subject, owner) = match self {
-            Target::Relation(name) => {
+            Target::Relation(name) | Target::Unchanged(name) => {
                 let found = caller.find(catalog, name)?;
                 (Subject::Relation(found.id()), found.owner())
             }
