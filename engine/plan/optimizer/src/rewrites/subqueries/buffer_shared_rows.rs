@@ -96,17 +96,31 @@ fn has_scan_in_subquery(plan: &LogicalPlan) -> bool {
 }
 
 fn has_scan(plan: &LogicalPlan) -> bool {
-    has_node(plan, |node| matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_))))
+    has_node(plan, &mut |node| matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(_))))
+}
+
+/// Whether it scans shared rows that it does not compute.
+pub(super) fn has_unbound_scan(plan: &LogicalPlan) -> bool {
+    let mut computed = Vec::new();
+    has_node(plan, &mut |node| {
+        if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) = node {
+            computed.push(cte.id);
+        }
+        matches!(node, LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan)) if !computed.contains(&scan.id))
+    })
 }
 
 /// Whether an inner plan reads shared rows of a plan around it.
 pub(super) fn reads_buffer(plan: &LogicalPlan) -> bool {
-    has_node(plan, |node| matches!(node, LogicalPlan::Extension(own) if own.node.as_any().is::<Buffered>()))
+    has_node(plan, &mut |node| matches!(node, LogicalPlan::Extension(own) if own.node.as_any().is::<Buffered>()))
 }
 
 /// It also looks into sealed inner plans.
-fn has_node(plan: &LogicalPlan, is_one: fn(&LogicalPlan) -> bool) -> bool {
-    any_node(plan, |node| Apply::of(node).map_or_else(|| is_one(node), |apply| has_node(&apply.inner, is_one)))
+fn has_node(plan: &LogicalPlan, is_one: &mut dyn FnMut(&LogicalPlan) -> bool) -> bool {
+    any_node(plan, |node| match Apply::of(node) {
+        Some(apply) => has_node(&apply.inner, is_one),
+        None => is_one(node),
+    })
 }
 
 fn with_reader(plan: LogicalPlan, id: MaterializedCteId, reader: &Buffered) -> Result<LogicalPlan> {

@@ -8,6 +8,7 @@ use super::{Query, Stage, declined};
 use crate::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
 use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
 use crate::rewrites::rule::{checked, logical};
+use crate::rewrites::subqueries::buffer_shared_rows::has_unbound_scan;
 use crate::rewrites::subqueries::columns::{MARK, extended};
 use crate::rewrites::subqueries::node::Apply;
 use crate::rewrites::subqueries::outer::{moved_to, reads_row};
@@ -128,6 +129,10 @@ impl<'a> Rewriter<'a> {
     }
 
     fn finished(&self, rows: Numbered, columns: Vec<Column>, is_scalar: bool) -> Result<Query> {
+        // Only the operators of the inner plan itself can read the result of a stage.
+        if has_unbound_scan(&rows.plan) {
+            return Err(declined("shared rows in a nested sub-query"));
+        }
         let (columns_count, order) = (columns.len(), if is_scalar { Vec::new() } else { rows.order });
         let rows = Numbered { values: Vec::new(), order, ..rows };
         let rows = rows.projected(columns.clone().into_iter().map(Expr::Column), columns)?;
