@@ -401,6 +401,8 @@ async fn stored_form(
                 let finished = Finished { bucket_column, count_column: Some(layout.first_state()) };
                 return Ok((layout, former.and_then(|former| former.finished).and(Some(finished))));
             }
+            // Without partials it would miss late rows, although nothing in its query says so.
+            Err(error) if planner::is_unstorable(&error) && !calls.is_mutable() => return Err(error),
             Err(error) if error.code == SqlState::FEATURE_NOT_SUPPORTED && may_differ => {}
             Err(error) => return Err(error),
         }
