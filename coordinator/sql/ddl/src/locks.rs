@@ -8,6 +8,7 @@
 //! Queries take no locks, because they read snapshots.
 
 use crate::Context;
+use crate::alter::alter_table::changes_nothing;
 use crate::caller::Name;
 use crate::constraint::foreign_keys;
 use crate::lookup::table_with;
@@ -94,7 +95,7 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
     match statement {
         DdlStmt::CreateTable(create) => of_new_table(create),
         DdlStmt::AlterTable(alter) if alter.kind != ObjectType::Table => vec![relation(&alter.name, AccessExclusive)],
-        DdlStmt::AlterTable(alter) if alter.commands.iter().all(is_ignored) => {
+        DdlStmt::AlterTable(alter) if changes_nothing(alter) => {
             vec![(Target::Unchanged(alter.name.schema_and_name()), ShareUpdateExclusive)]
         }
         DdlStmt::AlterTable(alter) => {
@@ -149,10 +150,6 @@ fn of_statement(statement: &DdlStmt) -> Vec<(Target, Mode)> {
         }
         _ => Vec::new(),
     }
-}
-
-fn is_ignored(command: &AlterTableCmd) -> bool {
-    matches!(command, AlterTableCmd::AlterColumn { change: ColumnChange::Storage, .. })
 }
 
 fn of_command(command: &AlterTableCmd) -> Mode {

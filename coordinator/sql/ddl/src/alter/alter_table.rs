@@ -70,6 +70,11 @@ fn in_passes(commands: &[AlterTableCmd]) -> Vec<&AlterTableCmd> {
     ordered
 }
 
+/// Whether it only sets options of columns that have no meaning here, as `SET STATISTICS` does.
+pub fn changes_nothing(alter: &AlterTableStmt) -> bool {
+    alter.commands.iter().all(|it| matches!(it, AlterTableCmd::AlterColumn { change: ColumnChange::Storage, .. }))
+}
+
 pub fn is_of_storage(command: &AlterTableCmd) -> bool {
     use AlterTableCmd::{AlterColumn, RelOptions, SetTablespace, Storage};
     matches!(

@@ -4,6 +4,7 @@
 use super::change;
 use super::piece::Piece;
 use crate::Context;
+use crate::alter::alter_table::changes_nothing;
 use crate::caller::Name;
 use crate::errors::{invalid_definition, invalid_table, no_relation, wrong_object, wrong_state};
 use crate::lookup::{current, locked, table_with};
@@ -24,7 +25,7 @@ pub struct Altered {
 impl Altered {
     pub async fn by(session: &mut dyn Context, statement: &DdlStmt) -> Result<Altered> {
         let (name, is_only) = match statement {
-            DdlStmt::AlterTable(alter) => (&alter.name, alter.only),
+            DdlStmt::AlterTable(alter) if !changes_nothing(alter) => (&alter.name, alter.only),
             DdlStmt::Index(create) => (&create.table, create.only),
             DdlStmt::CreateTrig(create) => (&create.table, false),
             DdlStmt::RenameTrigger { table, .. } => (table, false),
