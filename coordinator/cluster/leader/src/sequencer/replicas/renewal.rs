@@ -104,6 +104,11 @@ impl Sequencer {
             };
             return Err(refused(text).detail(lines.join("\n")).hint(hint));
         }
+        // After a quick restart, nothing may have noticed yet that the former process is gone.
+        let link = self.nodes.link(name)?;
+        if link.is_up() {
+            link.set_down(Error::new(SqlState::CONNECTION_FAILURE, "the data node has been restarted"));
+        }
         if loss.tiered.is_empty() {
             self.change(loss.changes).await?;
         } else {
