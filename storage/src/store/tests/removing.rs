@@ -212,7 +212,7 @@ fn addresses_pin_a_chunk_until_memory_runs_short() {
     store.commit(txn(4), CommitSeq(99), CommitMode::OnePhase).unwrap();
     store.commit(txn(3), CommitSeq(100), CommitMode::OnePhase).unwrap();
     assert_eq!(read(&store, 1, 100).unwrap().len(), before - 3);
-    assert!(matches!(store.stage(txn(5), SubTxn::FIRST, vec![removal(1, &[at])]), Err(StorageError::Conflict(_))));
+    assert!(matches!(store.stage(txn(5), SubTxn::FIRST, vec![removal(1, &[at])]), Err(StorageError::OldAddress(_))));
 }
 
 #[test]
