@@ -230,6 +230,37 @@ async fn an_aggregate_warns_when_it_gives_up_its_values() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_aggregate_of_immutable_functions_warns_if_it_misses_late_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE meter (t timestamptz NOT NULL, n integer, list integer[])").await;
+    session.run("SELECT create_hypertable('meter', 't')").await;
+    session.run("CREATE FUNCTION next(n integer) RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT n + 1'").await;
+    session
+        .run(
+            "CREATE FUNCTION dynamic(n integer) RETURNS integer LANGUAGE plpgsql IMMUTABLE
+             AS $$ BEGIN EXECUTE 'SELECT $1 + 1' INTO n USING n; RETURN n; END $$",
+        )
+        .await;
+    for rest in [
+        "sum(next(n)) FROM meter",
+        "sum(dynamic(n)) FROM meter",
+        "sum(next(step)) FROM meter, generate_series(1, n) step",
+        "string_agg(next(cardinality(list))::text, ',' ORDER BY t) FROM meter",
+        "sum(length(t::text)) FROM meter",
+    ] {
+        session.run("DELETE FROM meter; INSERT INTO meter VALUES ('2025-01-06 10:00Z', 1, '{1}')").await;
+        let query = format!("SELECT time_bucket('1 day', t), {rest} GROUP BY 1");
+        session.take_notices();
+        session.run(&format!("CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS {query}")).await;
+        let has_warned = session.take_notices().iter().any(|notice| notice.message().contains("late rows"));
+        session.run("INSERT INTO meter VALUES ('2025-01-06 11:00Z', 2, '{1, 2}')").await;
+        assert_eq!(has_warned, session.lines("TABLE daily").await != session.lines(&query).await, "{rest}");
+        session.run("DROP MATERIALIZED VIEW daily").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn rewrites_that_wait_for_a_refresh_do_not_deadlock() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let (session, watcher) = (cluster.connect().await, cluster.connect().await);

@@ -394,6 +394,7 @@ async fn stored_form(
         check_version()?;
     }
     let (former, bucket_column) = (catalog.aggregates().get(&view.id), shape.bucket_column);
+    let mut obstacle = None;
     if former.is_none_or(|former| former.has_states()) && !Calls::per_row(catalog, &shape).is_mutable() {
         let may_differ = calls.is_mutable() || calls.may_follow_zone || !calls.routines.is_empty();
         match Layout::of_view(view.id, source, &context) {
@@ -401,15 +402,25 @@ async fn stored_form(
                 let finished = Finished { bucket_column, count_column: Some(layout.first_state()) };
                 return Ok((layout, former.and_then(|former| former.finished).and(Some(finished))));
             }
-            // Without partials it would miss late rows, although nothing in its query says so.
-            Err(error) if planner::is_unstorable(&error) && !calls.is_mutable() => return Err(error),
-            Err(error) if error.code == SqlState::FEATURE_NOT_SUPPORTED && may_differ => {}
+            Err(error) if error.code == SqlState::FEATURE_NOT_SUPPORTED && may_differ => obstacle = Some(error),
             Err(error) => return Err(error),
         }
     }
     let layout = Layout::of_buckets(view.id, source, &context)?;
     check_version()?;
+    // Whoever calls a function that is declared mutable expects this.
+    if let Some(obstacle) = obstacle.filter(|_| !calls.is_mutable()) {
+        session.notice(keeps_values(view, obstacle));
+    }
     Ok((layout, Some(Finished { bucket_column, count_column: None })))
+}
+
+fn keeps_values(view: &ViewDef, obstacle: Error) -> Notice {
+    let text = format!("continuous aggregate \"{}\" will show late rows only after a refresh", view.name);
+    let cause = obstacle.detail.as_deref().unwrap_or("A key, a condition or an argument may depend on the session.");
+    Notice::warning(SqlState::WARNING, text)
+        .detail(format!("It keeps the values of each refresh, because its query can have no partials. {cause}"))
+        .hint("Add a refresh policy with add_continuous_aggregate_policy().")
 }
 
 pub(super) async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {

@@ -29,8 +29,6 @@ use semantics::continuous::States;
 use tree::derived::{Accumulation, Stage};
 use types::PgType;
 
-const UNSTORABLE: &str = " cannot be stored.";
-
 pub(super) enum StoredCall {
     States(Box<States>),
     /// A call over joined partials. The calls within it are over the source's rows, and stand for columns of the partials.
@@ -133,10 +131,5 @@ pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
     };
     PgType::from_field(&field)
         .filter(is_storable)
-        .ok_or_else(|| invalid(format!("Values of type {}{UNSTORABLE}", field.data_type())))
-}
-
-/// Whether a layout was refused for a type, and not for a function that is not immutable or needs the session.
-pub fn is_unstorable(error: &proto::Error) -> bool {
-    error.detail.as_ref().is_some_and(|detail| detail.ends_with(UNSTORABLE))
+        .ok_or_else(|| invalid(format!("Values of type {} cannot be stored.", field.data_type())))
 }

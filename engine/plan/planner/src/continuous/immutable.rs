@@ -21,12 +21,15 @@ const OF_ANY_ZONE: &[&str] = &[
     "make_array",
     "make_row",
     "nullif",
+    "num_nonnulls",
+    "num_nulls",
     "time_diff",
     "timezone",
     "to_uuidv7_boundary",
     "uuid_time",
     "uuid_timestamp",
     "uuid_timestamp_micros",
+    "width_bucket",
 ];
 /// Their texts are names of units or patterns, and no times in the session's style.
 const OF_ANY_STYLE: &[&str] = &["date_part", "date_trunc", "extract", "limited_time", "to_char", "to_date"];
@@ -57,6 +60,7 @@ fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class
         ("", _) => classes.first() == classes.last(),
         _ if functions::ranges::is_of_ranges(name) || is_of_arrays(name) => true,
         ("date_trunc", [_, _, _]) | ("to_timestamp", [_]) => true,
+        ("overlaps", _) => !classes.contains(&Class::Interval),
         ("extract" | "date_part", [Expr::Literal(ScalarValue::Utf8(Some(unit)), _), _]) => {
             unit.eq_ignore_ascii_case("epoch")
         }

@@ -26,7 +26,6 @@ mod series;
 
 pub(super) use answer_from_aggregates::{Rewritten, answer_from_aggregates};
 pub(super) use basis::{Basis, Window};
-pub use calls::is_unstorable;
 pub use layout::Layout;
 pub use maintenance::Maintenance;
 pub use series::{Series, SeriesKey};
