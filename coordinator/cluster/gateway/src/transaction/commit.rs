@@ -47,23 +47,15 @@ impl Transaction {
     /// # Errors
     /// Nothing happened; except under 08007, where it is not known.
     pub async fn commit(mut self) -> Result<CommitSeq> {
-        if !self.unchecked.is_empty() || !self.deferred.is_empty() {
-            return Err(Error::internal("rows were not checked against an exclusion constraint"));
+        if let Err(error) = self.complete_changes() {
+            Box::pin(self.abort()).await;
+            return Err(error);
         }
-        self.note_new_sequences()?;
-        self.note_own_positions()?;
-        self.mark_rewrites()?;
         if !self.has_changes() {
             let outcome = self.check_undone_keys().await.map(|()| self.snapshot.seq());
             // Nodes that hold nothing of it any more are to forget it.
             self.abort().await;
             return outcome;
-        }
-        if !self.changes.is_empty()
-            && let Err(error) = self.check_assumptions(&self.changes, &self.cluster.catalog())
-        {
-            Box::pin(self.abort()).await;
-            return Err(error);
         }
         let (cluster, id, before) = (Arc::clone(&self.cluster), self.id, self.cluster.snapshot());
         let ended = cluster.mirror.see_through(AssertUnwindSafe(run(self)).catch_unwind());
@@ -71,6 +63,17 @@ impl Transaction {
             Ended::Answered(answer) => answer,
             Ended::InDoubt(error) => Box::pin(cluster.ask_outcome(id, before)).await.unwrap_or(Err(error)),
         }
+    }
+
+    /// Adds the changes of the catalog that only the commit makes, and checks all against the newest catalog.
+    fn complete_changes(&mut self) -> Result<()> {
+        if !self.unchecked.is_empty() || !self.deferred.is_empty() {
+            return Err(Error::internal("rows were not checked against an exclusion constraint"));
+        }
+        self.note_new_sequences()?;
+        self.note_own_positions()?;
+        self.mark_rewrites()?;
+        if self.changes.is_empty() { Ok(()) } else { self.check_assumptions(&self.changes, &self.cluster.catalog()) }
     }
 
     /// For a transaction that reads nothing, and only inserts into this table. It need not catch up with the leader or lock the table
