@@ -6,7 +6,7 @@
 use super::case::{Case, Protocol, SESSIONS_MAX, Step};
 use super::history::{Event, History, Response};
 use super::statement::{Filter, Level, Statement};
-use crate::connection::{Connection, Error, Server, Status};
+use crate::connection::{Connection, Error, PATIENCE, Server, Status};
 use crate::sessions::Sessions;
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -81,7 +81,12 @@ impl Runner {
                 }
             }
             if events.last().is_none_or(|event| event.sent < round) && !steps.is_empty() {
-                return Err(Error::broken("a session waits for one that has no transaction"));
+                let waiting = steps[0].session;
+                let end = if self.sessions.poll(waiting, PATIENCE).is_some() { "goes on later" } else { "hangs" };
+                let last = events.iter().rev().take(SESSIONS_MAX).collect::<Vec<_>>();
+                return Err(Error::broken(format!(
+                    "session {waiting} waits for one that has no transaction, and {end}; the last steps were {last:#?}"
+                )));
             }
             self.end_round(round, &mut events)?;
             round += 1;
