@@ -16,7 +16,8 @@ pub struct Draw<'a> {
     pub shape: Dice,
     pub values: &'a Dice,
     numbers: Cell<usize>,
-    subqueries_left: Cell<usize>,
+    subqueries_max: usize,
+    subqueries_count: Cell<usize>,
 }
 
 /// Something that an expression can read: a column, a key of a group, or the result of an aggregate or window function.
@@ -77,8 +78,8 @@ pub fn listed(items: impl IntoIterator<Item = impl Into<String>>) -> String {
 impl<'a> Draw<'a> {
     pub fn new(schema: &'a Schema, shape: u64, values: &'a Dice) -> Draw<'a> {
         let shape = Dice::for_purpose(shape, "shape");
-        let subqueries_left = Cell::new(shape.pick(&SUBQUERIES_MAX));
-        Draw { schema, shape, values, numbers: Cell::new(0), subqueries_left }
+        let subqueries_max = shape.pick(&SUBQUERIES_MAX);
+        Draw { schema, shape, values, numbers: Cell::new(0), subqueries_max, subqueries_count: Cell::new(0) }
     }
 
     /// A number that the statement has not used yet.
@@ -88,9 +89,13 @@ impl<'a> Draw<'a> {
 
     /// Decides whether to begin a subquery.
     pub fn nests(&self, percent: usize) -> bool {
-        let nests = self.subqueries_left.get() > 0 && self.shape.percent(percent);
-        self.subqueries_left.update(|count| count - usize::from(nests));
+        let nests = self.subqueries_count.get() < self.subqueries_max && self.shape.percent(percent);
+        self.subqueries_count.update(|count| count + usize::from(nests));
         nests
+    }
+
+    pub fn has_nested(&self) -> bool {
+        self.subqueries_count.get() > 0
     }
 
     pub fn maybe(&self, percent: usize, clause: impl FnOnce() -> String) -> String {

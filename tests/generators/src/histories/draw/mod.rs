@@ -347,7 +347,7 @@ impl History<'_> {
             (draw.output_types(&Scope::default()), self.dice.pick(&["VIEW", "VIEW", "MATERIALIZED VIEW", "TABLE"]));
         self.commands([format!("CREATE {kind} {name} AS {}", draw.query(&types, &Scope::default()))]);
         self.pending.extend((kind == "MATERIALIZED VIEW").then(|| format!("REFRESH {kind} {name}")));
-        self.add_relation(outputs(&name, &types));
+        self.add_relation(Relation { has_subqueries: kind == "VIEW" && draw.has_nested(), ..outputs(&name, &types) });
     }
 
     fn add_relation(&mut self, relation: Relation) {

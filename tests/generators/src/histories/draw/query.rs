@@ -342,7 +342,8 @@ impl Draw<'_> {
 
     fn source(&self, wanted: Type, scope: &Scope) -> FromItem {
         let common = self.shape.choose(&scope.common_tables).filter(|_| self.shape.percent(70));
-        if let Some(relation) = common.or(self.shape.choose(&self.schema.views).filter(|_| self.shape.percent(12))) {
+        let views = self.schema.views.iter().filter(|view| scope.outer.is_empty() || !view.has_subqueries);
+        if let Some(relation) = common.or(self.shape.choose(views).filter(|_| self.shape.percent(12))) {
             return self.aliased(relation);
         }
         if self.nests(15) {
@@ -367,5 +368,5 @@ impl Draw<'_> {
 /// A relation with the columns of a generated query.
 pub fn outputs(name: &str, types: &[Type]) -> Relation {
     let columns = (1..).zip(types).map(|(position, ty)| (format!("o{position}"), *ty));
-    Relation { name: name.to_owned(), columns: columns.collect() }
+    Relation { name: name.to_owned(), columns: columns.collect(), has_subqueries: false }
 }

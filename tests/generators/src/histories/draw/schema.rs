@@ -35,6 +35,8 @@ pub struct Schema {
 pub struct Relation {
     pub name: String,
     pub columns: Vec<(String, Type)>,
+    /// A view with subqueries stays out of other subqueries, whose cost would multiply.
+    pub has_subqueries: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
