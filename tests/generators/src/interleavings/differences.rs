@@ -249,6 +249,18 @@ const DOCUMENTED: &[Rule] = &[
     ("`TRUNCATE` and `ALTER TABLE` are allowed while such checks are pending", |it| {
         it.code(it.theirs) == Some("55006")
     }),
+    ("A row that was locked `FOR UPDATE` and then updated has not lost its key", |it| {
+        let writes_parent = |it: &Statement| it.writes().iter().any(|write| write.table == Table::Parent);
+        let locks_parent = |it: &Statement| match it {
+            Statement::Select(Table::Parent, _, Some(lock)) => lock.strength == Strength::Update,
+            _ => it.skips_locked_rows() && writes_parent(it),
+        };
+        let committed = || it.commits_during(it.ours, it.round);
+        let updates = |of| committed().any(|event| event.transaction == of && has(event, writes_parent));
+        it.code(it.theirs) == Some("40001")
+            && has(it.ours, |it| it.writes().iter().any(|write| write.table > Table::Parent))
+            && committed().any(|event| has(event, locks_parent) && updates(event.transaction))
+    }),
     ("Above `READ COMMITTED`, a foreign key must hold both in the snapshot and in the newest rows", |it| {
         let fails = matches!(it.code(it.ours), Some("23503" | "40001"));
         let tables = |event: &Event| {
