@@ -27,6 +27,7 @@ use super::first_rows::read_newest_samples::read_newest_samples;
 use super::first_rows::simplify_first_values::simplify_first_values;
 use super::first_rows::stream_recursions::stream_recursions;
 use super::groups::answer_from_statistics::answer_from_statistics;
+use super::groups::forget_false_keys::{forget_false_keys, prune_columns};
 use super::groups::group_below_unions::group_below_unions;
 use super::groups::group_distinct_values::group_distinct_values;
 use super::joins::choose_build_sides::choose_build_sides;
@@ -61,16 +62,17 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use datafusion::optimizer::common_subexpr_eliminate::CommonSubexprEliminate;
 use datafusion::optimizer::eliminate_cross_join::EliminateCrossJoin;
+use datafusion::optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr;
 use datafusion::optimizer::eliminate_join::EliminateJoin;
 use datafusion::optimizer::eliminate_limit::EliminateLimit;
 use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use datafusion::optimizer::optimizer::ApplyOrder::{BottomUp, TopDown};
 use datafusion::optimizer::propagate_empty_relation::PropagateEmptyRelation;
 use datafusion::optimizer::push_down_filter::PushDownFilter;
+use datafusion::optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
-use datafusion::optimizer::{AnalyzerRule, Optimizer, OptimizerContext, OptimizerRule};
+use datafusion::optimizer::{AnalyzerRule, Optimizer, OptimizerContext};
 use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
@@ -117,11 +119,11 @@ pub fn logical(shortcuts: Shortcuts) -> Vec<LogicalRule> {
         required(checked(optimizer::optimize_unions::OptimizeUnions::new())),
         optional(checked(optimizer::unions_to_filter::UnionsToFilter::new())),
         required(checked(SimplifyExpressions::new())),
-        required(checked(optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate::new())),
-        optional(around(Arc::new(EliminateJoin::new()), eliminate_joins)),
+        required(around(Arc::new(ReplaceDistinctWithAggregate::new()), forget_false_keys)),
+        optional(around(around(Arc::new(EliminateJoin::new()), forget_false_keys), eliminate_joins)),
         required(rule::logical(None, equate_signed_zeros)),
         required(checked(ExtractEquijoinPredicate::new())),
-        optional(checked(optimizer::eliminate_duplicated_expr::EliminateDuplicatedExpr::new())),
+        optional(around(Arc::new(EliminateDuplicatedExpr::new()), forget_false_keys)),
         required(checked(optimizer::eliminate_filter::EliminateFilter::new())),
         required(checked(EliminateCrossJoin::new())),
         required(around(Arc::new(EliminateLimit::new()), fence_offsets)),
@@ -136,7 +138,7 @@ pub fn logical(shortcuts: Shortcuts) -> Vec<LogicalRule> {
         optional(around(Arc::new(CommonSubexprEliminate::new()), share_common_parts)),
         optional(checked(optimizer::extract_leaf_expressions::ExtractLeafExpressions::new())),
         optional(checked(optimizer::extract_leaf_expressions::PushDownLeafProjections::new())),
-        required(checked(OptimizeProjections::new())),
+        required(prune_columns()),
         required(rule::logical(Some(TopDown), pass_barriers)),
         required(rule::logical(Some(BottomUp), defer_long_constants)),
         required(rule::logical(Some(BottomUp), hide_circular_equalities)),
@@ -210,7 +212,7 @@ pub fn by_cost(plan: &LogicalPlan, scans: &Scans<'_>, shortcuts: Shortcuts) -> R
             return Ok(None);
         }
         // They leave columns that nobody reads.
-        Ok(Some(OptimizeProjections::new().rewrite(grouped.data, &OptimizerContext::new())?.data))
+        Ok(Some(prune_columns().rewrite(grouped.data, &OptimizerContext::new())?.data))
     };
     search().or_else(|error| give_up("planning joins by cost", error).map(|()| None))
 }
@@ -299,6 +301,7 @@ fn attempt(allowed: Shortcuts, shortcut: Shortcut, plan: Plan, rewrite: impl Fn(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use datafusion::optimizer::OptimizerRule;
     use datafusion::optimizer::decorrelate_lateral_join::DecorrelateLateralJoin;
     use datafusion::optimizer::decorrelate_predicate_subquery::DecorrelatePredicateSubquery;
     use datafusion::optimizer::rewrite_set_comparison::RewriteSetComparison;

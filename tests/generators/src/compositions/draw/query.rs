@@ -129,7 +129,7 @@ impl Draw<'_> {
         }
     }
 
-    fn grouped(&self, scope: &Scope, columns: &[Column], need: Need) -> Query {
+    pub(super) fn grouped(&self, scope: &Scope, columns: &[Column], need: Need) -> Query {
         let mut source = self.source(scope);
         let inner = scope.over(&source.row, source.facts.is_large);
         let (filter, keeps_order) = self.filter(scope, &inner);

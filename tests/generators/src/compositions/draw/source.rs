@@ -45,6 +45,7 @@ impl Draw<'_> {
                 let Query { sql, facts } = self.query(&Scope { rows: Vec::new(), ..scope.below() }, ALL, Need::Any);
                 self.aliased(&self.define("VIEW", &format!(" AS {sql}")), facts)
             }
+            7 => self.regrouped(scope),
             _ => self.derived(scope),
         }
     }
@@ -87,6 +88,15 @@ impl Draw<'_> {
     fn derived(&self, scope: &Scope) -> Source {
         let Query { sql, facts } = self.query(&scope.below(), ALL, self.dice.pick(&[Need::Any, Need::Order]));
         self.aliased(&format!("({sql})"), facts)
+    }
+
+    /// A join with groups, grouped again by columns of both sides. The key of the first groups is only a part of the new one.
+    fn regrouped(&self, scope: &Scope) -> Source {
+        let Query { sql, facts } = self.grouped(&scope.below(), ALL, Need::Any);
+        let joined = self.join(scope, self.aliased(&format!("({sql})"), facts), self.item(&scope.small()));
+        let Source { from, row: Row { k, n, s, v }, facts, .. } = joined;
+        let source = self.aliased(&format!("(SELECT {k}, {n}, {s}, {v} FROM {from} GROUP BY 1, 2, 3, 4)"), facts);
+        Source { from: format!("{} {}", source.from, self.column_names()), ..source }
     }
 
     /// A source that is no join and has no `WITH` clause.

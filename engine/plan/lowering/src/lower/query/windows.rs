@@ -12,9 +12,9 @@ use crate::lower::expression::scalar::expression;
 use crate::lower::value::Value;
 use aggregates::windows::{excluded, shift_by_row};
 use aggregates::{Kind, Property};
+use datafusion::common::Result;
 use datafusion::common::ScalarValue::{self, UInt64};
-use datafusion::common::{DFSchema, Dependency, Result};
-use datafusion::logical_expr::expr::{Sort, WindowFunction, WindowFunctionParams};
+use datafusion::logical_expr::expr::{WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
     Expr, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, lit, when,
 };
@@ -41,7 +41,8 @@ pub(super) fn window(window: &tree::WindowCall, ty: &PgType, context: &Context) 
     let mut order_by = window.order_by.iter().map(|key| sort_key(key, context)).collect::<Result<Vec<_>>>()?;
     let window_frame = match &window.frame {
         Some(written) => frame(written, context)?,
-        None => WindowFrame::new(order_by.first().map(|key| is_unique(key, context.schema()))),
+        // With a key, the frame ends at the last peer of the row.
+        None => WindowFrame::new((!order_by.is_empty()).then_some(false)),
     };
     // DataFusion needs a key for a RANGE frame. All rows are peers under a constant one.
     if window_frame.units == WindowFrameUnits::Range && order_by.is_empty() {
@@ -153,17 +154,6 @@ fn registered_window(name: &str) -> Result<WindowFunctionDefinition> {
         Some(function) => Ok(WindowFunctionDefinition::WindowUDF(Arc::clone(function))),
         None => Err(raise(Error::internal(format!("the window function {name} is not registered")))),
     }
-}
-
-/// Whether no row has a peer under this key. The default frame then ends at the row itself, which is cheaper to find.
-fn is_unique(key: &Sort, schema: &DFSchema) -> bool {
-    let Expr::Column(column) = &key.expr else { return false };
-    let Some(index) = schema.maybe_index_of_column(column) else { return false };
-    schema.functional_dependencies().iter().any(|dependency| {
-        dependency.source_indices == [index]
-            && dependency.mode == Dependency::Single
-            && dependency.is_valid_across_nulls(schema)
-    })
 }
 
 fn frame(frame: &tree::Frame, context: &Context) -> Result<WindowFrame> {

@@ -1,6 +1,7 @@
 //! A shared subplan as its readers see it: a table. So joins with it are ordered like any others.
 
 use crate::cost::Estimator;
+use crate::rewrites::groups::forget_false_keys::prune_columns;
 use crate::rewrites::share_subplans::merge::{Merged, Reader};
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
@@ -8,8 +9,7 @@ use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::{Column, Result, TableReference, assert_eq_or_internal_err, internal_datafusion_err};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType, lit};
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
-use datafusion::optimizer::{OptimizerContext, OptimizerRule};
+use datafusion::optimizer::OptimizerContext;
 use datafusion::physical_expr::expressions::Column as Position;
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use exec::fragment::estimate::Estimate;
@@ -46,7 +46,7 @@ impl Subplan {
         let exprs = used.iter().map(|column| Expr::Column(column.clone()).alias(&names[column].name));
         // Rows without columns cannot be spilled.
         let plan = projected(merged.plan.clone(), exprs.chain(used.is_empty().then(|| lit(true))).collect())?;
-        let plan = OptimizeProjections::new().rewrite(plan, &OptimizerContext::new())?.data;
+        let plan = prune_columns().rewrite(plan, &OptimizerContext::new())?.data;
         let (schema, estimate) = (Arc::clone(plan.schema().inner()), read(estimator.of(&plan)));
         let subplan = Arc::new(Subplan { number, schema, estimate, scan: OnceLock::new() });
         let scan = LogicalPlanBuilder::scan(table, provider_as_source(Arc::clone(&subplan) as _), None)?.build()?;

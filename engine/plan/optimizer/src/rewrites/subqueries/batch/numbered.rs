@@ -5,9 +5,10 @@
 use super::given::{self, Source};
 use super::references::{position_of, resolved};
 use super::{Query, Stage, declined};
+use crate::rewrites::groups::forget_false_keys::prune_columns;
 use crate::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
 use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
-use crate::rewrites::rule::{checked, logical};
+use crate::rewrites::rule::logical;
 use crate::rewrites::subqueries::buffer_shared_rows::has_unbound_scan;
 use crate::rewrites::subqueries::columns::{MARK, extended};
 use crate::rewrites::subqueries::node::Apply;
@@ -24,7 +25,6 @@ use datafusion::logical_expr::{
     Expr, FetchType, Filter, Limit, LogicalPlan, SkipType, Sort, SortExpr, Union, Unnest, UserDefinedLogicalNodeCore,
     cast, lit,
 };
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use functions::effects::Rewrite;
 use semantics::plans::effects::expr_may;
 use semantics::plans::in_order::{in_order, is_in_order};
@@ -137,7 +137,7 @@ impl<'a> Rewriter<'a> {
         let rows = Numbered { values: Vec::new(), order, ..rows };
         let rows = rows.projected(columns.clone().into_iter().map(Expr::Column), columns)?;
         let mut plan = wrap_window_calls(rows.plan, self.state.config_options())?;
-        for rule in [logical(None, equate_signed_zeros), checked(OptimizeProjections::new())] {
+        for rule in [logical(None, equate_signed_zeros), prune_columns()] {
             plan = rule.rewrite(plan, self.state)?.data;
         }
         let order = rows.order.iter().map(|key| SortOptions::new(!key.asc, key.nulls_first)).collect();
