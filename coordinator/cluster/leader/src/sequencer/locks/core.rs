@@ -50,6 +50,8 @@ pub enum Need {
 struct Waiting {
     wanted: Wanted,
     need: Need,
+    /// It stands behind the tickets before this one.
+    place: Ticket,
     /// It waits only for those whom it cannot pass.
     overtakes: bool,
 }
@@ -191,7 +193,8 @@ impl Core {
     /// Those who would wait for each other in any order of the queues: the first waits for the second, and so on.
     pub fn wait(&mut self, wanted: &Wanted, need: Need) -> Result<Ticket, Vec<Owner>> {
         self.clock += 1;
-        self.waiting.insert(self.clock, Waiting { wanted: wanted.clone(), need, overtakes: false });
+        let place = self.place_for(wanted).min(self.clock);
+        self.waiting.insert(self.clock, Waiting { wanted: wanted.clone(), need, place, overtakes: false });
         self.queues.entry(wanted.object.clone()).or_default().tickets.insert((wanted.mode, self.clock));
         self.tickets.insert((wanted.owner, self.clock));
         if self.holds(wanted) || self.tickets_of(wanted.owner).count() > 1 {
@@ -306,6 +309,19 @@ impl Core {
         self.owned.contains(&(wanted.owner, wanted.object.clone()))
     }
 
+    /// Whether the owner holds the object in a mode that excludes this one.
+    fn holds_against(&self, wanted: &Wanted, mode: Mode) -> bool {
+        let all = self.held.get(&wanted.object).map_or(&[][..], Vec::as_slice);
+        excluded_by(mode).any(|held| !positions(all, held, wanted.owner).is_empty())
+    }
+
+    /// As in PostgreSQL, a newcomer stands last, or just before the first waiter whom its own locks hold up.
+    fn place_for(&self, wanted: &Wanted) -> Ticket {
+        let Some(queue) = self.queues.get(&wanted.object).filter(|_| self.holds(wanted)) else { return Ticket::MAX };
+        let held_up = MODES.into_iter().filter(|mode| self.holds_against(wanted, *mode));
+        held_up.filter_map(|mode| queue.before(mode, Ticket::MAX).next()).min().unwrap_or(Ticket::MAX)
+    }
+
     fn wanted(&self, ticket: Ticket) -> &Wanted {
         #[cfg(test)]
         self.visits.set(self.visits.get() + 1);
@@ -320,17 +336,17 @@ impl Core {
         self.queues.get(object).into_iter().flat_map(|queue| &queue.tickets).map(|(_, ticket)| *ticket).collect()
     }
 
-    /// Whom the lock must wait for: those who hold it otherwise, and then those who came before. Who holds the object already
-    /// does not stand in line for more of it.
+    /// Whom the lock must wait for: those who hold it otherwise, and then those who stand before it and do not wait for its owner.
     fn blockers<'a>(&'a self, wanted: &'a Wanted, ticket: Ticket) -> Owners<'a> {
         if matches!(wanted.object, Object::Transaction(_)) || self.waiting.get(&ticket).is_some_and(|own| own.overtakes)
         {
             return self.impassable(wanted, ticket);
         }
-        let queue = self.queues.get(&wanted.object).filter(|_| !self.holds(wanted));
-        let before = queue
-            .into_iter()
-            .flat_map(move |queue| excluded_by(wanted.mode).flat_map(move |mode| queue.before(mode, ticket)));
+        let before = self.queues.get(&wanted.object).into_iter().flat_map(move |queue| {
+            let place = self.waiting.get(&ticket).map_or_else(|| self.place_for(wanted), |own| own.place);
+            let modes = excluded_by(wanted.mode).filter(move |mode| !self.holds_against(wanted, *mode));
+            modes.flat_map(move |mode| queue.before(mode, place))
+        });
         let before = before.map(|other| self.wanted(other).owner).filter(|owner| *owner != wanted.owner);
         Box::new(self.conflicting(wanted).map(|held| held.owner).chain(before))
     }

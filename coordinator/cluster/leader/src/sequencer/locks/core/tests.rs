@@ -45,6 +45,24 @@ fn locks_are_given_in_the_order_in_which_they_were_asked_for() {
     assert_eq!(core.held_count(), 1);
 }
 
+/// Transactions that lock a row and then update it could otherwise keep `LOCK TABLE` waiting for ever.
+#[test]
+fn a_holder_stands_before_the_first_waiter_whom_it_holds_up() {
+    for (awaited, passes) in [
+        (&[Mode::Share][..], false),
+        (&[Mode::Share, Mode::Exclusive], false),
+        (&[Mode::Exclusive], true),
+        (&[Mode::Exclusive, Mode::Share], true),
+    ] {
+        let mut core = Core::default();
+        assert!(core.take(&wanted(1, 7, Mode::RowExclusive)) && core.take(&wanted(2, 7, Mode::RowShare)));
+        for (owner, mode) in (3..).zip(awaited) {
+            core.wait(&wanted(owner, 7, *mode), Need::Exclusion).unwrap();
+        }
+        assert_eq!(core.take(&wanted(2, 7, Mode::RowExclusive)), passes, "{awaited:?}");
+    }
+}
+
 #[test]
 fn who_closes_a_cycle_is_told() {
     let mut core = Core::default();
@@ -155,14 +173,16 @@ fn nobody_waits_for_ever_and_nobody_is_refused_without_a_cycle() {
 
 /// The blockers of a waiter for an advisory lock, without any index.
 fn walked_blockers(core: &Core, ticket: Ticket) -> BTreeSet<Owner> {
-    let Waiting { wanted, need, overtakes } = &core.waiting[&ticket];
+    let Waiting { wanted, need, place, overtakes } = &core.waiting[&ticket];
     let held = core.held.get(&wanted.object).into_iter().flatten();
     let mut others = held.map(|held| (held.owner, held.mode)).collect::<Vec<_>>();
     if *overtakes && *need != Need::Exclusion {
         others.clear();
-    } else if !overtakes && others.iter().all(|(owner, _)| *owner != wanted.owner) {
-        let before = core.waiting.range(..ticket).map(|(_, other)| &other.wanted);
-        others.extend(before.filter(|other| other.object == wanted.object).map(|other| (other.owner, other.mode)));
+    } else if !overtakes {
+        let own = others.iter().filter(|(owner, _)| *owner == wanted.owner).map(|(_, mode)| *mode).collect::<Vec<_>>();
+        let before = core.waiting.range(..place).map(|(_, other)| &other.wanted);
+        let before = before.filter(|it| it.object == wanted.object && !own.iter().any(|mode| mode.conflicts(it.mode)));
+        others.extend(before.map(|other| (other.owner, other.mode)));
     }
     others.retain(|(owner, mode)| *owner != wanted.owner && mode.conflicts(wanted.mode));
     others.into_iter().map(|(owner, _)| owner).collect()
