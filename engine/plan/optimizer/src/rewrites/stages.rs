@@ -43,6 +43,7 @@ use super::meaning::keep_null_types::keep_null_types;
 use super::meaning::restore_union_names::restore_union_names;
 use super::meaning::wrap_window_calls::wrap_window_calls;
 use super::order::add_missing_sorts::add_missing_sorts;
+use super::order::forget_unique_keys::forget_unique_keys;
 use super::order::hide_circular_equalities::hide_circular_equalities;
 use super::order::keep_visible_order::keep_visible_order;
 use super::order::replan_missed_order::replan_missed_order;
@@ -88,7 +89,7 @@ pub fn before_analysis(plan: LogicalPlan, shortcuts: Shortcuts) -> Result<Logica
     if shortcuts.allows(Shortcut::OptimizerRules) { inline_named_times(plan) } else { Ok(plan) }
 }
 
-/// Stage 2 gives the plan PostgreSQL's meaning. Each rule runs once.
+/// Stage 2 gives the plan PostgreSQL's meaning. The list runs once.
 pub fn analysis(tables: Tables) -> Vec<AnalysisRule> {
     vec![
         analyzer(place_calls),
@@ -234,6 +235,7 @@ pub fn before_operators(
 pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
     let required = Some::<PhysicalRule>;
     let optional = |rule: PhysicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);
+    let without_keys = || required(rule::physical(|plan, _| forget_unique_keys(plan)));
     let rules = [
         required(rule::physical(run_unions_in_turn)),
         required(Arc::new(physical_optimizer::output_requirements::OutputRequirements::new_add_mode())),
@@ -241,11 +243,14 @@ pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
         optional(Arc::new(physical_optimizer::eliminate_constant_join::EliminateConstantJoin::new())),
         required(instead_of(JoinSelection::new(), choose_build_sides)),
         optional(Arc::new(physical_optimizer::limited_distinct_aggregation::LimitedDistinctAggregation::new())),
+        without_keys(),
         optional(Arc::new(physical_optimizer::filter_pushdown::FilterPushdown::new())),
         optional(Arc::new(physical_optimizer::window_topn::WindowTopN::new())),
         required(Arc::new(physical_optimizer::ensure_requirements::EnsureRequirements::new())),
         optional(Arc::new(physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate::new())),
+        without_keys(),
         optional(Arc::new(physical_optimizer::update_aggr_exprs::OptimizeAggregateOrder::new())),
+        without_keys(),
         required(instead_of(ProjectionPushdown::new(), push_down_projections)),
         required(rule::physical(replan_missed_order)),
         required(Arc::new(physical_optimizer::output_requirements::OutputRequirements::new_remove_mode())),

@@ -38,6 +38,7 @@ use functions::error::{from_datafusion, raise};
 use optimizer::join::Join;
 use optimizer::rewrites::fallback::give_up_if_internal;
 use optimizer::rewrites::order::add_missing_sorts::add_missing_sorts;
+use optimizer::rewrites::order::forget_unique_keys::forget_unique_keys;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::in_order::without_in_order;
@@ -81,7 +82,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
 
 /// Completes a plan that has been cut. `may_batch` is as for [`row_by_row`].
 pub(super) fn checked(plan: Plan, options: &OptimizerOptions, may_batch: bool) -> Result<Plan> {
-    let plan = add_missing_sorts(plan)?;
+    let plan = add_missing_sorts(forget_unique_keys(plan)?)?;
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, options)?;
     // Sorts that are seen were gathered as one stream.

@@ -17,6 +17,7 @@
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, FirstBuckets, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::fragment::without_constraints::WithoutConstraints;
 use crate::fragment::{function_codec, operator_codec};
 use crate::parameter::Slot;
 use crate::parameter::rows::RowsSlot;
@@ -119,7 +120,8 @@ struct NamedTypes;
 
 impl PhysicalProtoConverterExtension for NamedTypes {
     fn proto_to_execution_plan(&self, node: &PhysicalPlanNode, context: &PhysicalPlanDecodeContext) -> Result<Plan> {
-        resorted(self.default_proto_to_execution_plan(node, context)?)
+        let plan = resorted(self.default_proto_to_execution_plan(node, context)?)?;
+        Ok(WithoutConstraints::in_place_of(&plan).unwrap_or(plan))
     }
 
     fn execution_plan_to_proto(&self, plan: &Plan, codec: &dyn PhysicalExtensionCodec) -> Result<PhysicalPlanNode> {

@@ -4,6 +4,7 @@
 //! `codec` turns it into bytes, and `function_codec` the functions that it calls. Its leaves are `scan` (rows of a table) and
 //! `shuffled_rows` (rows of other fragments); `crate::parameter` says which values
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
+//! On both sides, aggregates are `without_constraints`.
 
 pub mod answer;
 pub mod codec;
@@ -17,3 +18,4 @@ pub(crate) mod resort;
 pub mod scan;
 pub mod shards;
 pub mod shuffled_rows;
+pub mod without_constraints;

@@ -45,7 +45,8 @@ impl Draw<'_> {
                 let Query { sql, facts } = self.query(&Scope { rows: Vec::new(), ..scope.below() }, ALL, Need::Any);
                 self.aliased(&self.define("VIEW", &format!(" AS {sql}")), facts)
             }
-            7 => self.regrouped(scope),
+            7 if self.dice.one_in(2) => self.regrouped(scope),
+            7 => self.counted(scope),
             _ => self.derived(scope),
         }
     }
@@ -96,6 +97,17 @@ impl Draw<'_> {
         let joined = self.join(scope, self.aliased(&format!("({sql})"), facts), self.item(&scope.small()));
         let Source { from, row: Row { k, n, s, v }, facts, .. } = joined;
         let source = self.aliased(&format!("(SELECT {k}, {n}, {s}, {v} FROM {from} GROUP BY 1, 2, 3, 4)"), facts);
+        Source { from: format!("{} {}", source.from, self.column_names()), ..source }
+    }
+
+    /// Groups that are sorted by their first column, which is a count with many ties. The `LIMIT` only keeps the sort in the plan.
+    fn counted(&self, scope: &Scope) -> Source {
+        let mut source = self.item(&scope.small());
+        source.facts.is_ordered = false;
+        let (s, v) = (self.aggregate(scope, &source, Column::Text), self.aggregate(scope, &source, Column::Value));
+        let Source { from, row: Row { k, .. }, .. } = source;
+        let sql = format!("(SELECT count(*)::int, {k}, {s}, {v} FROM {from} GROUP BY 2 ORDER BY 1 LIMIT 1000000)");
+        let source = self.aliased(&sql, Facts::default());
         Source { from: format!("{} {}", source.from, self.column_names()), ..source }
     }
 

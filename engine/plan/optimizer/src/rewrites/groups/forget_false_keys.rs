@@ -7,8 +7,8 @@
 //! the columns of `s`, but no others. DataFusion concludes that it determines all columns of an aggregate that has it among its keys.
 //! Its rules would then drop sort keys, grouping keys, a `DISTINCT` or an outer join.
 //!
-//! Any rule that rebuilds the aggregate draws that conclusion again, so this wraps each rule that reads dependencies. It is always valid
-//! to forget one.
+//! Any rule that rebuilds the aggregate draws that conclusion again, so this wraps each rule that reads dependencies.
+//! It is valid when those rules use them only to save work, as all do.
 
 use crate::rewrites::rule::{LogicalRule, around};
 use datafusion::common::tree_node::{Transformed, TreeNode};
