@@ -48,7 +48,7 @@ impl<'a> Orders<'a> {
     pub fn note_shared(&self, id: MaterializedCteId, query: &LogicalPlan) {
         if self.has_one_row(query) {
             self.shared_rows.borrow_mut().push(id);
-        } else if self.has_order(query) && !is_recursive(query) {
+        } else if self.has_order(query) && !may_be_endless(query) {
             self.shared.borrow_mut().push(id);
         }
     }
@@ -161,6 +161,11 @@ fn equates_sides(condition: &Expr, join: &Join) -> bool {
     let reads =
         |one: &Expr, other: &Expr| reads_only(one, join.left.schema()) && reads_only(other, join.right.schema());
     reads(left, right) || reads(right, left)
+}
+
+/// A single step of a recursion always ends.
+fn may_be_endless(plan: &LogicalPlan) -> bool {
+    is_recursive(plan) && any_node(plan, |node| matches!(node, LogicalPlan::RecursiveQuery(_)))
 }
 
 /// Whether its rows come from a recursion, or from the last step of one, and no operator has gathered or limited them.
