@@ -196,6 +196,11 @@ const DOCUMENTED: &[Rule] = &[
         (it.is_held_up(it.theirs) || it.is_held_up(it.ours))
             && it.involves(|it| it.writes().iter().any(|write| write.table == Table::Deferring))
     }),
+    ("`DROP TRIGGER` and `DROP POLICY` hold no weaker lock while they wait for their table", |it| {
+        let drops = |it: &Statement| matches!(it, Statement::Other(_, sql) if ["DROP TRIGGER", "DROP POLICY"].iter().any(|it| sql.starts_with(it)));
+        let waits_to_drop = |event: &Event| event.has_waited() && event.answered >= it.round && has(event, drops);
+        it.code(it.theirs) == Some("40P01") && (waits_to_drop(it.ours) || it.concurrent().any(waits_to_drop))
+    }),
     ("the lock of each statement", |it| {
         (it.ours.has_waited() || it.is_held_up(it.ours) || it.is_held_up(it.theirs))
             && it.involves(|it| matches!(it, Statement::Other(Kind::OtherLocks, _)))
