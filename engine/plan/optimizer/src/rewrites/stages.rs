@@ -89,7 +89,7 @@ pub fn before_analysis(plan: LogicalPlan, shortcuts: Shortcuts) -> Result<Logica
     if shortcuts.allows(Shortcut::OptimizerRules) { inline_named_times(plan) } else { Ok(plan) }
 }
 
-/// Stage 2 gives the plan PostgreSQL's meaning. The list runs once.
+/// Stage 2 gives the plan PostgreSQL's meaning. Each rule runs once.
 pub fn analysis(tables: Tables) -> Vec<AnalysisRule> {
     vec![
         analyzer(place_calls),
@@ -231,7 +231,7 @@ pub fn before_operators(
     }
 }
 
-/// Stage 9 gets the operators. Each rule runs once.
+/// Stage 9 gets the operators. The list runs once.
 pub fn physical(shortcuts: Shortcuts) -> Vec<PhysicalRule> {
     let required = Some::<PhysicalRule>;
     let optional = |rule: PhysicalRule| shortcuts.allows(Shortcut::OptimizerRules).then_some(rule);

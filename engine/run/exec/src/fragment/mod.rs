@@ -4,7 +4,7 @@
 //! `codec` turns it into bytes, and `function_codec` the functions that it calls. Its leaves are `scan` (rows of a table) and
 //! `shuffled_rows` (rows of other fragments); `crate::parameter` says which values
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
-//! On both sides, aggregates are `without_constraints`.
+//! `without_constraints` keeps an aggregate from declaring its keys unique, in the planner and on a node.
 
 pub mod answer;
 pub mod codec;
