@@ -12,6 +12,7 @@ pub mod joins;
 pub mod meaning;
 pub mod narrow_catalog_scans;
 pub mod order;
+mod prune_columns;
 pub mod rule;
 pub mod share_subplans;
 pub mod stages;

@@ -10,13 +10,12 @@
 //! Any rule that rebuilds the aggregate draws that conclusion again, so this wraps each rule that reads dependencies.
 //! It is valid when those rules use them only to save work, as all do.
 
-use crate::rewrites::rule::{LogicalRule, around};
+use crate::rewrites::rule::LogicalRule;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Dependency, FunctionalDependencies, Result};
 use datafusion::logical_expr::logical_plan::{MaterializedCtePlan, MaterializedCteScan};
 use datafusion::logical_expr::{Aggregate, AsOfJoin, Join, LogicalPlan, Projection, SubqueryAlias, Unnest, Window};
 use datafusion::optimizer::OptimizerConfig;
-use datafusion::optimizer::optimize_projections::OptimizeProjections;
 use semantics::plans::any_node;
 use std::sync::Arc;
 
@@ -29,11 +28,6 @@ pub fn forget_false_keys(
     let reads_keys = inner.apply_order().is_none() || matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Distinct(_));
     let plan = if reads_keys && any_node(&plan, may_have_false_key) { forget(plan)?.data } else { plan };
     inner.rewrite(plan, config)
-}
-
-/// DataFusion's rule that removes unread columns, including grouping keys that others determine.
-pub fn prune_columns() -> LogicalRule {
-    around(Arc::new(OptimizeProjections::new()), forget_false_keys)
 }
 
 fn may_have_false_key(node: &LogicalPlan) -> bool {

@@ -1,7 +1,7 @@
 //! A shared subplan as its readers see it: a table. So joins with it are ordered like any others.
 
 use crate::cost::Estimator;
-use crate::rewrites::groups::forget_false_keys::prune_columns;
+use crate::rewrites::prune_columns::prune_columns;
 use crate::rewrites::share_subplans::merge::{Merged, Reader};
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};

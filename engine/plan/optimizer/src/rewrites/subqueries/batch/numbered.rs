@@ -5,9 +5,9 @@
 use super::given::{self, Source};
 use super::references::{position_of, resolved};
 use super::{Query, Stage, declined};
-use crate::rewrites::groups::forget_false_keys::prune_columns;
 use crate::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
 use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
+use crate::rewrites::prune_columns::prune_columns;
 use crate::rewrites::rule::logical;
 use crate::rewrites::subqueries::buffer_shared_rows::has_unbound_scan;
 use crate::rewrites::subqueries::columns::{MARK, extended};
