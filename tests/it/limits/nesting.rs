@@ -62,6 +62,18 @@ async fn deep_row_comparisons_and_conditionals_are_answered() {
     }
 }
 
+/// The text has 11 levels, and the plan has twice as many.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_operand_that_moves_into_its_subquery_counts_as_a_level() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (i integer, b boolean); INSERT INTO t VALUES (1, true), (2, false)").await;
+    let kind = "(EXISTS (SELECT WHERE NOT (@ AND b) OR i = 1) > ALL (SELECT b FROM t))";
+    let sql = |depth| format!("SELECT {} FROM t", nested("i > 0", repeat_n(kind, depth)));
+    assert_eq!(session.value(&format!("{} LIMIT 1", sql(3))).await, "f");
+    assert_eq!(session.code(&sql(11)).await, "54001");
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_view_counts_wherever_it_is_read() {
     let cluster = Cluster::start(Shape::Embedded).await;

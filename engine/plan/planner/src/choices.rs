@@ -1,6 +1,7 @@
 //! The analysis of a plan in which statistics choose between a join and an `Apply`. A cached plan serves only the runs that choose alike.
 
 use crate::context::Scope;
+use crate::nesting::check_nesting;
 use crate::parameters::filled_in;
 use crate::scans::provider::{scanned_relation, scanned_table};
 use crate::scans::statistics::{Needs, estimate_with, recall};
@@ -41,7 +42,10 @@ pub(crate) fn analyzed(
     let made = Arc::clone(&choices);
     let choose = move |[outer, inner]: [LogicalPlan; 2]| {
         let scope = scope.as_ref().filter(|_| made.lock().len() < CHOICES_MAX)?;
-        let placed = |side| stages::for_estimates(stages::after_analysis(side, &config).ok()?, &config).ok();
+        let placed = |side| {
+            check_nesting(&side).ok()?;
+            stages::for_estimates(stages::after_analysis(side, &config).ok()?, &config).ok()
+        };
         let sides = [placed(outer)?, placed(inner)?];
         let is_join = join_is_cheaper(&sides, &values, scope);
         made.lock().push(Choice(sides, is_join));

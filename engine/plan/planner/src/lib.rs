@@ -2,7 +2,7 @@
 //!
 //! The `engine` leads a SELECT through these steps:
 //! 1. `prepare` has a [`Bindable`] bound and lowered to a logical plan. Relations are looked up by name in the statement's `context`,
-//!    and views are planned in place. What these steps make counts against the statement's allowance.
+//!    and views are planned in place. What these steps make counts against the statement's allowance. `nesting` limits its subqueries.
 //! 2. Values replace `parameters`, and the plan enters `optimizer::rewrites::stages`. A GROUP BY may be answered from a
 //!    `continuous` aggregate. A statement that runs again takes its plan from the `plan_cache`, and [`constant_exchange`] says which
 //!    statements can share one. Statistics make some `choices` before the optimizer runs.
@@ -35,6 +35,7 @@ mod engine;
 mod exchange;
 mod explain;
 mod inner_plan;
+mod nesting;
 mod parameters;
 mod physical_planner;
 mod plan_cache;

@@ -2,6 +2,7 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
+use crate::nesting::check_nesting;
 use crate::physical_planner::OperatorPlanner;
 use crate::scans::provider::{reads_written_rows, scanned_table};
 use aggregates::Kind;
@@ -15,7 +16,7 @@ use datafusion::optimizer::Analyzer;
 use definitions::Settings;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
-use optimizer::rewrites::rule;
+use optimizer::rewrites::rule::{self, AnalysisRule};
 use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::{JoinIsCheaper, Tables};
 use proto::{Shortcut, Shortcuts};
@@ -58,8 +59,14 @@ pub fn unsealed(
     aggregated: Vec<TableReference>,
     join_is_cheaper: Option<JoinIsCheaper>,
 ) -> Result<LogicalPlan> {
-    let rules = stages::analysis(tables(aggregated, join_is_cheaper));
+    let rules = analysis(tables(aggregated, join_is_cheaper));
     Analyzer::with_rules(rules).execute_and_check(plan, state.config_options(), |_, _| {})
+}
+
+fn analysis(tables: Tables) -> Vec<AnalysisRule> {
+    let mut rules = stages::analysis(tables);
+    rules.push(rule::analyzer(|plan, _| check_nesting(&plan).map(|()| plan)));
+    rules
 }
 
 fn tables(aggregated: Vec<TableReference>, join_is_cheaper: Option<JoinIsCheaper>) -> Tables {
@@ -73,7 +80,7 @@ fn tables(aggregated: Vec<TableReference>, join_is_cheaper: Option<JoinIsCheaper
 }
 
 fn base(shortcuts: Shortcuts) -> SessionState {
-    let mut analyzer = stages::analysis(tables(Vec::new(), None));
+    let mut analyzer = analysis(tables(Vec::new(), None));
     analyzer.push(rule::analyzer(stages::after_analysis));
     let named = [Kind::Count, Kind::FirstValue, Kind::Sum].map(Kind::function);
     SessionStateBuilder::new()

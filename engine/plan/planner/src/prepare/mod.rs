@@ -1,11 +1,10 @@
 //! Binding and lowering.
 //!
 //! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result.
-//! `nesting` refuses a plan whose subqueries are too deep. `imported` adds the imported and finished rows to the view of a continuous aggregate.
+//! `imported` adds the imported and finished rows to the view of a continuous aggregate.
 
 mod imported;
 mod lookups;
-mod nesting;
 mod output;
 mod planner;
 mod promql;

@@ -1,10 +1,10 @@
 //! From a statement to a logical plan. The [`Planner`] is the binder's catalog (`lookups`), and gives lowering the plan of each relation.
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
-use super::nesting::check_nesting;
 use super::output::{OutputColumn, output_columns};
 use crate::bindable::{Bindable, Written};
 use crate::context::{Relation, Scope};
+use crate::nesting::check_nesting;
 use crate::parameters::position;
 use crate::scans::catalog_table::catalog_plan;
 use crate::scans::provider::{HypertableProvider, RowsProvider, holds_rows};
@@ -178,7 +178,7 @@ impl<'a> Planner<'a> {
         let outer = self.defines_aggregate.replace(self.is_of_aggregate(&bound.query));
         let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
         self.defines_aggregate.set(outer);
-        check_nesting(&plan, 0).map_err(from_datafusion)?;
+        check_nesting(&plan).map_err(from_datafusion)?;
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
             self.reads_clock.set(true);
