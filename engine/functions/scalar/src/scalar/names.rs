@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 const KEPT_BYTES_MAX: usize = 1024;
 
-/// DataFusion's usual name for a call, but [`shortened`].
+/// DataFusion's usual name for a call, but shortened if it is long.
 pub fn of_call(function: &str, args: &[Expr]) -> String {
     let mut name = format!("{function}(");
     for (at, arg) in args.iter().enumerate() {
