@@ -37,11 +37,15 @@ type Tables = (Arc<TableDef>, Arc<TableDef>);
 /// `23503`; of what ON DELETE and ON UPDATE do to the rows that refer.
 pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
     let isolated = !session.statement().reads_committed;
+    let mut has_old_snapshot = isolated;
     let (mut queue, mut checks) = (VecDeque::new(), VecDeque::new());
     loop {
         // Each action's keys are queued by themselves, because two actions may change one key in turn.
         let mut due = session.state().pending_keys.lock().take(at_commit);
         if at_commit && !due.is_empty() {
+            if std::mem::take(&mut has_old_snapshot) {
+                Box::pin(check_in_snapshot(session, &mut due)).await?;
+            }
             // Nothing is read in it any more.
             session.transaction().lock().await.refresh_for_commit()?;
             // The transaction's own faults come before those of concurrent ones.
@@ -60,7 +64,10 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
         }
         keys.follow_columns(&*session.catalog().await);
         match keys.event {
-            KeyEvent::Referred => Box::pin(check_referred(session, &keys, at_commit)).await?,
+            KeyEvent::Referred => Box::pin(check_referred(session, &keys, at_commit)).await.map_err(|error| {
+                let is_removed = keys.holds_in_snapshot && error.code == SqlState::FOREIGN_KEY_VIOLATION;
+                if is_removed { concurrent_update() } else { error }
+            })?,
             KeyEvent::Deleted | KeyEvent::Updated => {
                 let depth = *session.triggers_depth();
                 *session.triggers_depth() = depth + 1;
@@ -82,6 +89,19 @@ pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()>
             session.state().pending_keys.lock().repeat_at_commit(keys)?;
         }
     }
+}
+
+/// A transaction that keeps its snapshot may refer only to keys that it sees. The other checks at its commit look at the newest rows.
+async fn check_in_snapshot(session: &mut Session, due: &mut [Keys]) -> Result<()> {
+    for keys in due.iter_mut().filter(|keys| keys.deferred && keys.event == KeyEvent::Referred) {
+        session.refresh().await?;
+        keys.follow_columns(&*session.catalog().await);
+        let Some(tables) = tables(session, keys).await else { continue };
+        let is_cached = uses_key_cache(session, keys, &tables);
+        Box::pin(find_referred(session, keys, &tables, is_cached)).await?;
+        keys.holds_in_snapshot = true;
+    }
+    Ok(())
 }
 
 /// Tables as they are to this transaction; `None` when one went meanwhile.
@@ -140,38 +160,10 @@ async fn newest_tables(session: &mut Session, keys: &Keys) -> Result<Option<Tabl
 async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
     let is_newly_locked = lock_keys(session, keys, KeyUse::Refer).await?;
     look_anew(session, at_commit && is_newly_locked).await?;
-    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
-    let (key, transaction) = (&keys.key, session.transaction());
-    let is_cached = keys.rows.rows_count() <= CACHED_KEYS_MAX && compares_stored_values(key, &referring, &referenced);
-    let is_cached = session.shortcuts().takes(Shortcut::KeyCache, is_cached);
-    let mut unknown = keys.rows.new_empty();
-    match keys.rows.in_memory().filter(|_| is_cached) {
-        None => unknown = keys.rows.clone(),
-        Some(batches) => {
-            for rows in batches {
-                let uncached = transaction.lock().await.uncached_keys(&referenced, &key.referenced, rows.columns());
-                if uncached.contains(&true) {
-                    unknown.push(&filter_record_batch(rows, &BooleanArray::from(uncached)).map_err(internal)?)?;
-                }
-            }
-        }
-    }
-    if unknown.is_empty() {
-        return Ok(());
-    }
-    let referred =
-        Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown, key_types(key, &referenced))).await?;
-    let target = Place::new(&referenced, &key.referenced);
-    let mut missing = Box::pin(referred.missing_in(session, target)).await?;
-    // Another server may have added the keys during a COPY, or just before this COMMIT.
-    if missing.is_some() && session.sync_within_statement().await? {
-        proto::mark!("retry: a missing key is looked for again");
-        session.refresh().await?;
-        missing = Box::pin(referred.missing_in(session, target)).await?;
-    }
-    if let Some(missing) = missing {
-        return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
-    }
+    let Some(tables) = tables(session, keys).await else { return Ok(()) };
+    let is_cached = uses_key_cache(session, keys, &tables);
+    let Some(referred) = find_referred(session, keys, &tables, is_cached).await? else { return Ok(()) };
+    let ((_, referenced), key, transaction) = (tables, &keys.key, session.transaction());
     if !at_commit
         && let Some((_, newest)) = newest_tables(session, keys).await?
         && Box::pin(referred.missing_in(session, Place::newest(&newest, &key.referenced))).await?.is_some()
@@ -182,6 +174,50 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
         transaction.lock().await.cache_keys(&referenced, &key.referenced, rows.columns());
     }
     Ok(())
+}
+
+fn uses_key_cache(session: &mut Session, keys: &Keys, (referring, referenced): &Tables) -> bool {
+    let fits = keys.rows.rows_count() <= CACHED_KEYS_MAX && compares_stored_values(&keys.key, referring, referenced);
+    session.shortcuts().takes(Shortcut::KeyCache, fits)
+}
+
+/// Fails if rows refer to keys that the snapshot lacks. Returns the keys that it had to look up, if there were any and all exist.
+async fn find_referred(
+    session: &mut Session,
+    keys: &Keys,
+    (referring, referenced): &Tables,
+    is_cached: bool,
+) -> Result<Option<KeyRows>> {
+    let (key, transaction) = (&keys.key, session.transaction());
+    let mut unknown = keys.rows.new_empty();
+    match keys.rows.in_memory().filter(|_| is_cached) {
+        None => unknown = keys.rows.clone(),
+        Some(batches) => {
+            for rows in batches {
+                let uncached = transaction.lock().await.uncached_keys(referenced, &key.referenced, rows.columns());
+                if uncached.contains(&true) {
+                    unknown.push(&filter_record_batch(rows, &BooleanArray::from(uncached)).map_err(internal)?)?;
+                }
+            }
+        }
+    }
+    if unknown.is_empty() {
+        return Ok(None);
+    }
+    let referred =
+        Box::pin(KeyRows::of(session, referring, &key.columns, &unknown, key_types(key, referenced))).await?;
+    let target = Place::new(referenced, &key.referenced);
+    let mut missing = Box::pin(referred.missing_in(session, target)).await?;
+    // Another server may have added the keys during a COPY, or just before this COMMIT.
+    if missing.is_some() && session.sync_within_statement().await? {
+        proto::mark!("retry: a missing key is looked for again");
+        session.refresh().await?;
+        missing = Box::pin(referred.missing_in(session, target)).await?;
+    }
+    match missing {
+        Some(missing) => Box::pin(check_unused(session, key, (referring, referenced), &missing)).await.map(|()| None),
+        None => Ok(Some(referred)),
+    }
 }
 
 fn key_types(key: &ForeignKeyDef, referenced: &TableDef) -> Vec<PgType> {

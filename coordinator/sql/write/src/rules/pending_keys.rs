@@ -83,6 +83,8 @@ pub(crate) struct Keys {
     pub event: KeyEvent,
     /// At the commit only.
     pub deferred: bool,
+    /// The commit has found the keys in the transaction's snapshot, so one that is missing now was removed concurrently.
+    pub holds_in_snapshot: bool,
     types: Vec<DataType>,
     /// `None` until there is a second row, which most statements do not have.
     seen: Option<Seen>,
@@ -129,6 +131,7 @@ impl PendingKeys {
                     key: key.clone(),
                     event,
                     deferred,
+                    holds_in_snapshot: false,
                     types,
                     seen: None,
                     rows: empty.new_empty(),
@@ -228,7 +231,7 @@ impl Keys {
 
     fn copy(&self) -> Keys {
         let (scheme, key, types) = (self.scheme.clone(), self.key.clone(), self.types.clone());
-        Keys { scheme, key, types, seen: None, rows: self.rows.clone(), ..*self }
+        Keys { scheme, key, types, holds_in_snapshot: false, seen: None, rows: self.rows.clone(), ..*self }
     }
 
     /// ATTACH PARTITION may have given the table's columns other ids since the keys were noted.
