@@ -5,7 +5,7 @@
 //! so neither misses the other. A transaction that keeps its snapshot also looks at the newest rows, and does so again when it commits.
 
 use crate::assign::internal;
-use crate::constraints::key_lookups::{KeyRows, Place};
+use crate::constraints::key_lookups::{KeyRows, Place, Visibility};
 use crate::constraints::referring_rows::{Change, change_referring};
 use crate::context::Session;
 use crate::rules::pending_keys::{KeyEvent, Keys};
@@ -98,7 +98,7 @@ async fn check_in_snapshot(session: &mut Session, due: &mut [Keys]) -> Result<()
         keys.follow_columns(&*session.catalog().await);
         let Some(tables) = tables(session, keys).await else { continue };
         let is_cached = uses_key_cache(session, keys, &tables);
-        Box::pin(find_referred(session, keys, &tables, is_cached)).await?;
+        Box::pin(find_referred(session, keys, &tables, is_cached, Visibility::Transaction)).await?;
         keys.holds_in_snapshot = true;
     }
     Ok(())
@@ -162,7 +162,8 @@ async fn check_referred(session: &mut Session, keys: &Keys, at_commit: bool) -> 
     look_anew(session, at_commit && is_newly_locked).await?;
     let Some(tables) = tables(session, keys).await else { return Ok(()) };
     let is_cached = uses_key_cache(session, keys, &tables);
-    let Some(referred) = find_referred(session, keys, &tables, is_cached).await? else { return Ok(()) };
+    let referred = find_referred(session, keys, &tables, is_cached, Visibility::Statement).await?;
+    let Some(referred) = referred else { return Ok(()) };
     let ((_, referenced), key, transaction) = (tables, &keys.key, session.transaction());
     if !at_commit
         && let Some((_, newest)) = newest_tables(session, keys).await?
@@ -187,6 +188,7 @@ async fn find_referred(
     keys: &Keys,
     (referring, referenced): &Tables,
     is_cached: bool,
+    visibility: Visibility,
 ) -> Result<Option<KeyRows>> {
     let (key, transaction) = (&keys.key, session.transaction());
     let mut unknown = keys.rows.new_empty();
@@ -206,7 +208,7 @@ async fn find_referred(
     }
     let referred =
         Box::pin(KeyRows::of(session, referring, &key.columns, &unknown, key_types(key, referenced))).await?;
-    let target = Place::new(referenced, &key.referenced);
+    let target = Place::new(referenced, &key.referenced).with(visibility);
     let mut missing = Box::pin(referred.missing_in(session, target)).await?;
     // Another server may have added the keys during a COPY, or just before this COMMIT.
     if missing.is_some() && session.sync_within_statement().await? {
@@ -214,10 +216,8 @@ async fn find_referred(
         session.refresh().await?;
         missing = Box::pin(referred.missing_in(session, target)).await?;
     }
-    match missing {
-        Some(missing) => Box::pin(check_unused(session, key, (referring, referenced), &missing)).await.map(|()| None),
-        None => Ok(Some(referred)),
-    }
+    let Some(missing) = missing else { return Ok(Some(referred)) };
+    Box::pin(check_unused(session, key, (referring, referenced), &missing, visibility)).await.map(|()| None)
 }
 
 fn key_types(key: &ForeignKeyDef, referenced: &TableDef) -> Vec<PgType> {
@@ -242,8 +242,9 @@ async fn check_unused(
     key: &ForeignKeyDef,
     (referring, referenced): (&Arc<TableDef>, &Arc<TableDef>),
     missing: &KeyRows,
+    visibility: Visibility,
 ) -> Result<()> {
-    let source = Place::new(referring, &key.columns);
+    let source = Place::new(referring, &key.columns).with(visibility);
     let Some(missing) = missing.present_in(session, source).await? else { return Ok(()) };
     let name = &referring.name;
     let text = format!("insert or update on table \"{name}\" violates foreign key constraint \"{}\"", key.name);

@@ -44,17 +44,31 @@ pub(super) struct KeyRows {
 pub(super) struct Place<'a> {
     pub table: &'a Arc<TableDef>,
     pub columns: &'a [ColumnId],
-    /// All that is committed counts, also beyond the transaction's snapshot.
-    is_newest: bool,
+    visibility: Visibility,
+}
+
+/// Which rows a lookup sees.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Visibility {
+    /// Only this counts as a read of a SERIALIZABLE transaction.
+    Statement,
+    /// The transaction's snapshot, and all that it has written.
+    Transaction,
+    /// All that is committed, also beyond the transaction's snapshot.
+    Newest,
 }
 
 impl<'a> Place<'a> {
     pub fn new(table: &'a Arc<TableDef>, columns: &'a [ColumnId]) -> Place<'a> {
-        Place { table, columns, is_newest: false }
+        Place { table, columns, visibility: Visibility::Statement }
     }
 
     pub fn newest(table: &'a Arc<TableDef>, columns: &'a [ColumnId]) -> Place<'a> {
-        Place { table, columns, is_newest: true }
+        Place { table, columns, visibility: Visibility::Newest }
+    }
+
+    pub fn with(self, visibility: Visibility) -> Place<'a> {
+        Place { visibility, ..self }
     }
 }
 
@@ -127,11 +141,15 @@ impl KeyRows {
     async fn run(&self, session: &mut Session, place: Place<'_>, wanted: Wanted) -> Result<RowStream> {
         let (mut own, mut params) = (LocalRelations::default(), Vec::new());
         let mut view = View::Statement;
-        if wanted == Wanted::Rows || place.is_newest {
-            let mut catalog = session.catalog().await;
-            if place.is_newest {
-                let (snapshot, newest) = session.transaction().lock().await.newest().await?;
-                (view, catalog) = (View::At(snapshot), newest);
+        if wanted == Wanted::Rows || place.visibility != Visibility::Statement {
+            let (mut catalog, transaction) = (session.catalog().await, session.transaction());
+            match place.visibility {
+                Visibility::Statement => {}
+                Visibility::Transaction => view = View::At(Arc::clone(transaction.lock().await.snapshot())),
+                Visibility::Newest => {
+                    let (snapshot, newest) = transaction.lock().await.newest().await?;
+                    (view, catalog) = (View::At(snapshot), newest);
+                }
             }
             own.push(Target::of_system(Arc::clone(place.table), "r").relation(&catalog, Vec::new()));
         }
@@ -148,7 +166,7 @@ impl KeyRows {
         session.query(&plan, &params, &own, view).await
     }
 
-    fn query(&self, Place { table, columns, is_newest }: Place<'_>, wanted: Wanted) -> Result<BoundQuery> {
+    fn query(&self, Place { table, columns, visibility }: Place<'_>, wanted: Wanted) -> Result<BoundQuery> {
         let is_single = self.rows.rows_count() == 1;
         let key_types = self.columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
         let mut builder = Builder::default();
@@ -173,7 +191,7 @@ impl KeyRows {
             Wanted::Rows => address.iter().chain(&row).map(Column::read).chain(new).collect(),
             _ => vec![Expr::boolean(true)],
         };
-        let table = match wanted == Wanted::Rows || is_newest {
+        let table = match wanted == Wanted::Rows || visibility != Visibility::Statement {
             true => FromItem::relation("r", RelationName::Target(table.id), [&row[..], &address].concat()),
             false => FromItem::relation("r", RelationName::unchecked(table.id), row),
         };
