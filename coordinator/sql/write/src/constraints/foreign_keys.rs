@@ -364,7 +364,7 @@ async fn still_referred(
         if session.transaction().lock().await.outlast_removers(source.table, &addresses).await? {
             return Ok(Some(left));
         }
-        if !at_commit && !session.statement().reads_committed {
+        if !session.statement().reads_committed {
             return Err(concurrent_update());
         }
         proto::mark!("retry: a referring row has changed");
