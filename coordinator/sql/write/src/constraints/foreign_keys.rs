@@ -97,6 +97,10 @@ async fn check_in_snapshot(session: &mut Session, due: &mut [Keys]) -> Result<()
         session.refresh().await?;
         keys.follow_columns(&*session.catalog().await);
         let Some(tables) = tables(session, keys).await else { continue };
+        // PostgreSQL looks for the keys of a partitioned table in the newest rows alone.
+        if tables.1.partition.scheme.is_some() {
+            continue;
+        }
         let is_cached = uses_key_cache(session, keys, &tables);
         Box::pin(find_referred(session, keys, &tables, is_cached, Visibility::Transaction)).await?;
         keys.holds_in_snapshot = true;
