@@ -121,7 +121,10 @@ async fn aggregates_of_the_previous_release_keep_their_history_when_they_begin_t
     session.run("CREATE FUNCTION rate() RETURNS int STABLE LANGUAGE sql AS 'SELECT count(*)::int FROM tariff'").await;
     let stable = "CREATE MATERIALIZED VIEW rated WITH (timescaledb.continuous) AS
         SELECT time_bucket('1 day', t), sum(kwh) * rate() AS rated FROM meter GROUP BY 1";
-    let needs_finalizing = ["ALTER FUNCTION cost STABLE", mutable, stable];
+    session.run("ALTER TABLE meter ADD starts int[]").await;
+    let arrays = "CREATE MATERIALIZED VIEW kinds WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 day', t), count(DISTINCT starts) FROM meter GROUP BY 1";
+    let needs_finalizing = ["ALTER FUNCTION cost STABLE", mutable, stable, arrays];
     for statement in needs_finalizing {
         assert_eq!(session.code(statement).await, "55000", "{statement}");
     }

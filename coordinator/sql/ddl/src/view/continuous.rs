@@ -296,6 +296,10 @@ pub(crate) async fn make(
         )
         .await?;
     let (layout, finished) = stored_form(session, &catalog, definition, source.id()).await?;
+    if layout.has_complex_arrays() {
+        const COMPLEX_ARRAYS_VERSION: u32 = 25;
+        catalog.check_version(COMPLEX_ARRAYS_VERSION, "a continuous aggregate that stores arrays or intervals")?;
+    }
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));

@@ -40,7 +40,10 @@ impl StoredCall {
     /// One for each call of the grouping.
     pub fn all_of(grouping: &Grouping) -> Result<Vec<StoredCall>> {
         let schema = grouping.joined_schema()?;
-        let is_storable = |way: &StoredCall| way.stored().iter().all(|state| stored_type(state, &schema).is_ok());
+        let types_of = |way: &StoredCall| -> Result<Vec<PgType>> {
+            way.stored().iter().map(|state| stored_type(state, &schema)).collect()
+        };
+        let is_simple = |way: &StoredCall| types_of(way).is_ok_and(|types| !types.iter().any(is_complex_array));
         let nested = |call| StoredCall::Nested(Box::new(call));
         let of = |expr: &Expr| -> Result<StoredCall> {
             let Expr::AggregateFunction(call) = expr else { return internal_err!("{expr} is not an aggregate") };
@@ -50,7 +53,10 @@ impl StoredCall {
             } else {
                 joined::over_partials(call, &schema).map(nested)
             };
-            Ok(compact.filter(is_storable).unwrap_or_else(|| StoredCall::Collected(Box::new(Collected::of(call)))))
+            let collected = || StoredCall::Collected(Box::new(Collected::of(call)));
+            // Release 0.4 collects the source's columns if that avoids complex arrays, and its partials must stay readable.
+            let fits = |way: &StoredCall| is_simple(way) || (types_of(way).is_ok() && !is_simple(&collected()));
+            Ok(compact.filter(fits).unwrap_or_else(collected))
         };
         grouping.calls.iter().map(of).collect()
     }
@@ -123,13 +129,16 @@ fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
         || key.is_some_and(|key| key.orders_only && key.function == call.name())
 }
 
+/// An array of arrays or of intervals.
+pub(super) fn is_complex_array(ty: &PgType) -> bool {
+    matches!(ty, PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval))
+}
+
 pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
     let (_, field) = expr.to_field(schema)?;
-    let is_storable = |ty: &PgType| match ty {
-        PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval) => false,
-        _ => !ty.has_fields(),
-    };
-    PgType::from_field(&field)
-        .filter(is_storable)
-        .ok_or_else(|| invalid(format!("Values of type {} cannot be stored.", field.data_type())))
+    match PgType::from_field(&field) {
+        Some(ty) if ty.has_fields() => Err(invalid("Values of type record cannot be stored.")),
+        Some(ty) => Ok(ty),
+        None => Err(invalid(format!("Values of type {} cannot be stored.", field.data_type()))),
+    }
 }
