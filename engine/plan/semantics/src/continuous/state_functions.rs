@@ -4,7 +4,8 @@
 use super::scalar_functions::ANY_ARGUMENTS;
 use crate::registry::FUNCTIONS;
 use aggregates::Kind;
-use arrow::array::{ArrayRef, BooleanArray};
+use arrow::array::{ArrayRef, BooleanArray, ListArray, Scalar, new_empty_array};
+use arrow::buffer::OffsetBuffer;
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{SortOptions, cast, is_null, nullif};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema};
@@ -64,7 +65,7 @@ impl Aggregation {
     pub(super) fn finish_each(&self, stored: &[ArrayRef]) -> Result<ArrayRef> {
         let groups = (0..stored[0].len()).collect::<Vec<_>>();
         if groups.is_empty() {
-            return Ok(arrow::array::new_empty_array(&self.result.arrow()));
+            return Ok(new_empty_array(&self.result.arrow()));
         }
         let mut merging =
             StateAggregate { aggregation: self.clone(), field: None }.around(self.groups_accumulator()?)?;
@@ -158,6 +159,12 @@ impl<A> Halved<A> {
             // The flag says whether there was a row.
             (Kind::FirstValue | Kind::LastValue, [_, DataType::Boolean]) => {
                 states[1] = zip(&is_null(&states[1])?, &BooleanArray::new_scalar(false), &states[1])?;
+            }
+            // The distinct values.
+            (Kind::Count, [DataType::List(item)]) if states[0].null_count() > 0 => {
+                let (offsets, values) = (OffsetBuffer::from_lengths([0]), new_empty_array(item.data_type()));
+                let empty = Scalar::new(ListArray::try_new(Arc::clone(item), offsets, values, None)?);
+                states[0] = zip(&is_null(&states[0])?, &empty, &states[0])?;
             }
             (Kind::Count, _) | (_, [DataType::UInt64, ..]) => {
                 for state in states.iter_mut().filter(|state| state.null_count() > 0 && state.data_type().is_numeric())
