@@ -47,7 +47,7 @@ impl Seen {
             // This is how lowering marks a LATERAL side.
             LogicalPlan::Join(join) if matches!(*join.right, LogicalPlan::Subquery(_)) => all(passed),
             LogicalPlan::RecursiveQuery(query) => {
-                vec![passed, if has_ordered_steps(query) { passed } else { Seen::No }]
+                vec![passed, if has_ordered_steps(query) { passed } else { passed.min(Seen::Perhaps) }]
             }
             LogicalPlan::Limit(limit) => vec![if is_computed(limit) { Seen::Yes } else { Seen::Last }],
             LogicalPlan::Aggregate(groups) if groups.aggr_expr.iter().any(|it| collects(it) && !takes_first(it)) => {
@@ -114,7 +114,8 @@ pub fn has_order(plan: &LogicalPlan, known: &dyn Known) -> bool {
     is_ordered && !has_one_row_given(plan, known)
 }
 
-/// Whether the rows within a step may have an order. A walk that starts from one row or from an unsorted table pays nothing for it.
+/// Whether its operators show that the rows within a step may have an order.
+/// A walk that starts from one row or from an unsorted table pays nothing for it.
 fn has_ordered_steps(query: &RecursiveQuery) -> bool {
     let adds_rows = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_)));
     has_order(&query.static_term, &Nothing) || query.recursive_term.exists(adds_rows).expect("looking does not fail")

@@ -120,9 +120,12 @@ impl Lifter<'_> {
             LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(query)) => Some(query.id),
             _ => None,
         };
+        let (is_recursion, mut of_steps) = (matches!(plan, LogicalPlan::RecursiveQuery(_)), None);
         let node = plan.map_children(|input| {
             let (wanted, reader) = of_inputs.next().unwrap_or((Vec::new(), Reader::EXPRESSION));
-            let lifted = with_large_stack(|| self.wanted_rows(input, &wanted, reader))?;
+            let lifted = with_large_stack(|| self.wanted_rows(input, &wanted, of_steps.unwrap_or(reader)))?;
+            // The steps keep the order of the first rows. If those are joined, it shows only now.
+            of_steps = (is_recursion && self.orders.has_order(&lifted)).then_some(reader);
             // A shared query is the first input, and its readers are in the second.
             if let Some(id) = shared.take() {
                 self.orders.note_shared(id, &lifted);
