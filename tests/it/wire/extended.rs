@@ -377,6 +377,25 @@ async fn pipelined_constants_outlive_their_cached_statement() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn pipelined_inserts_draw_their_numbers_once_if_a_later_value_fails() {
+    let server = Server::start().await;
+    let (session, (mut client, _)) = (server.connect().await, raw_login(&server));
+    for (rows, rows_count) in [("(10 / $1::int)", 1), ("(0), (10 / $1::int)", 2)] {
+        session.run("DROP TABLE IF EXISTS t; CREATE TABLE t (v int, n serial)").await;
+        for divisor in ["1", "2", "3", "4", "0", "5"] {
+            client.parse("", &format!("INSERT INTO t VALUES {rows} RETURNING n"), &[]);
+            client.bind("", "", &[Some(divisor)], false);
+            client.execute("", 0);
+        }
+        client.sync();
+        // The value follows the number of columns and its own length.
+        let returned = client.read_until('Z').into_iter().filter(|message| message.tag == 'D');
+        let found = returned.map(|message| String::from_utf8_lossy(&message.body[6..]).into_owned());
+        assert_eq!(Vec::from_iter(found), Vec::from_iter((1..=4 * rows_count).map(|n| n.to_string())), "{rows}");
+    }
+}
+
 /// The tags and the values are PostgreSQL's.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_only_row_of_pipelined_inserts_may_meet_a_stored_one() {

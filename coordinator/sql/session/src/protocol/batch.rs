@@ -4,7 +4,8 @@
 //! Invariants
 //! - Gathering a statement has no effect. Rights, locks and the snapshot are those of the time when the batch runs.
 //! - A batch waits for no row. It would take rows in another order than its client has chosen, and could cause a deadlock.
-//! - The rows of an INSERT are computed once, so a statement that runs again draws no second number from a sequence.
+//! - The rows of an INSERT are computed once, so a statement that runs again draws no second number from a sequence. Only
+//!   single rows that are computed together, a column at a time, are computed again if one of their values fails.
 
 use super::measure::Measure;
 use crate::audited::audit_statement;
@@ -87,8 +88,9 @@ impl Session {
                 debug_assert!(error.code != SqlState::INTERNAL_ERROR, "{error}");
                 self.writes.pending_keys.lock().forget_statement();
                 start.roll_back(&mut self.txn, &mut self.client).await.map_err(|_| error)?;
-                for (at, statement) in (0..).zip(&mut batch.statements) {
-                    statement.rows = proposed.as_ref().map(|rows| ComputedRows::new(plan, rows.of_statement(at)));
+                for (at, statement) in batch.statements.iter_mut().enumerate() {
+                    let rows = proposed.as_ref().and_then(|rows| rows.of_statement(at));
+                    statement.rows = rows.map(|rows| ComputedRows::new(plan, rows));
                 }
                 return Ok(None);
             }

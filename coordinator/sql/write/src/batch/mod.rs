@@ -38,51 +38,71 @@ pub struct Executions<'a> {
     pub params: Vec<&'a [ScalarValue]>,
 }
 
-/// The rows of a batch of inserts.
+/// The rows of a batch of inserts, as far as they could be computed.
 pub struct ProposedRows {
     rows: RecordBatch,
-    /// The statement of each.
-    owners: Vec<u32>,
+    /// Where the rows of each statement begin, and where the last ones end.
+    offsets: Vec<usize>,
+    /// Of a value, or the rows are too large. Later statements have no rows here.
+    error: Option<Error>,
 }
 
 impl ProposedRows {
     /// `None` unless the statements are inserts.
     ///
     /// # Errors
-    /// Of a value, or they are too large.
+    /// Of the session's settings. [`run_batch`] returns those of the rows.
     pub async fn of(session: &mut Session, batch: &[Executions<'_>]) -> Result<Option<ProposedRows>> {
-        let (table, context) = (batch[0].plan.table(), session.times()?);
-        let schema = RowCoercion::new(table, context).schema();
-        let (mut parts, mut counts, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let mut add = |rows: RecordBatch| count_bytes(&mut bytes, &rows).map(|()| parts.push(rows));
-        for Executions { plan, statement, params } in batch {
-            let Action::Insert(plan) = &plan.action else { return Ok(None) };
-            if let Some((constants, insert)) = plan.constants().zip(inserted(statement)) {
-                let mut rows = Rows::new(table, context, params.len() * rows_count(insert));
-                params.iter().try_for_each(|params| constants.append(insert, table, params, &mut rows))?;
-                add(rows.finish(Arc::clone(&schema))?)?;
-                counts.resize(counts.len() + params.len(), rows_count(insert));
-            } else if let Some(row) = plan.row() {
-                let values = row.evaluate(session, params).await?;
-                add(RowCoercion::new(table, context).fit_columns(&values)?)?;
-                counts.resize(counts.len() + params.len(), 1);
-            } else {
-                for params in params {
-                    let rows = insert::source_rows(session, plan, params).await?.try_collect::<Vec<_>>().await?;
-                    counts.push(rows.iter().map(RecordBatch::num_rows).sum());
-                    rows.into_iter().try_for_each(&mut add)?;
-                }
-            }
-        }
-        let owners = (0..).zip(counts).flat_map(|(owner, count)| std::iter::repeat_n(owner, count)).collect();
-        Ok(Some(ProposedRows { rows: concat(&schema, &parts)?, owners }))
+        let Action::Insert(_) = &batch[0].plan.action else { return Ok(None) };
+        let schema = RowCoercion::new(batch[0].plan.table(), session.times()?).schema();
+        let (mut parts, mut offsets, mut bytes) = (Vec::new(), vec![0], 0);
+        let add = |rows: Vec<RecordBatch>, statements_count: usize| {
+            let each = rows.iter().map(RecordBatch::num_rows).sum::<usize>() / statements_count;
+            let start = offsets[offsets.len() - 1];
+            offsets.extend((1..=statements_count).map(|count| start + count * each));
+            parts.extend_from_slice(&rows);
+            rows.iter().try_for_each(|rows| count_bytes(&mut bytes, rows))
+        };
+        let error = compute_rows(session, batch, add).await.err();
+        Ok(Some(ProposedRows { rows: concat(&schema, &parts)?, offsets, error }))
     }
 
     /// Those of the statement at this position.
-    pub fn of_statement(&self, at: u32) -> RecordBatch {
-        let [start, end] = [at, at + 1].map(|bound| self.owners.partition_point(|owner| *owner < bound));
-        self.rows.slice(start, end - start)
+    pub fn of_statement(&self, at: usize) -> Option<RecordBatch> {
+        let (end, start) = (*self.offsets.get(at + 1)?, self.offsets[at]);
+        Some(self.rows.slice(start, end - start))
     }
+
+    /// The statement of each row.
+    fn owners(&self) -> Vec<u32> {
+        let counts = self.offsets.windows(2).map(|bounds| bounds[1] - bounds[0]);
+        (0..).zip(counts).flat_map(|(owner, count)| std::iter::repeat_n(owner, count)).collect()
+    }
+}
+
+/// Calls `add` with the rows of the next statements, and with the number of those statements. Each has equally many rows.
+async fn compute_rows(
+    session: &mut Session,
+    batch: &[Executions<'_>],
+    mut add: impl FnMut(Vec<RecordBatch>, usize) -> Result<()>,
+) -> Result<()> {
+    let (table, context) = (batch[0].plan.table(), session.times()?);
+    for Executions { plan, statement, params } in batch {
+        let Action::Insert(plan) = &plan.action else { return Err(Error::internal("a batch mixes its statements")) };
+        if let Some((constants, insert)) = plan.constants().zip(inserted(statement)) {
+            let mut rows = Rows::new(table, context, params.len() * rows_count(insert));
+            params.iter().try_for_each(|params| constants.append(insert, table, params, &mut rows))?;
+            add(vec![rows.finish(RowCoercion::new(table, context).schema())?], params.len())?;
+        } else if let Some(row) = plan.row() {
+            let values = row.evaluate(session, params).await?;
+            add(vec![RowCoercion::new(table, context).fit_columns(&values)?], params.len())?;
+        } else {
+            for params in params {
+                add(insert::source_rows(session, plan, params).await?.try_collect().await?, 1)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Stages the rows, and returns the outcome of each statement with the number of its rows. As after [`WritePlan::run`], the caller
@@ -96,6 +116,9 @@ pub async fn run_batch(
     proposed: Option<&ProposedRows>,
     plans: &mut JoinedPlans,
 ) -> Result<Vec<(u64, Outcome)>> {
+    if let Some(error) = proposed.and_then(|rows| rows.error.clone()) {
+        return Err(error);
+    }
     let Executions { plan, statement, params } = &batch[0];
     let mut writer = plan.writer(session).await?;
     let (mut joined, mut inputs) = (None, Vec::new());
@@ -108,7 +131,8 @@ pub async fn run_batch(
             check_distinct(&key.iter().map(|(_, at)| Arc::clone(&inputs[*at])).collect::<Vec<_>>())?;
             change::run_joined(session, change, inputs, key, &mut writer).await?
         }
-        (joined, Action::Insert(own), Some(ProposedRows { rows, owners })) => {
+        (joined, Action::Insert(own), Some(proposed)) => {
+            let (rows, owners) = (&proposed.rows, proposed.owners());
             let (conflict, params) = match joined {
                 Some(JoinedAction::Upsert(conflict)) => (Some(&**conflict), &[][..]),
                 _ => (own.conflict.as_ref(), params[0]),
@@ -117,7 +141,7 @@ pub async fn run_batch(
             let rows = Changes { carried, ..Changes::inserted(rows.clone(), Progress::Proposed) };
             own.begin(session, &mut writer).await?;
             own.write(session, conflict, stream::iter([Ok(rows)]).boxed(), params, &mut writer).await?;
-            (0..).zip(owners).filter(|(row, _)| !writer.skipped.contains(*row)).map(|(_, owner)| *owner).collect()
+            (0..).zip(owners).filter(|(row, _)| !writer.skipped.contains(*row)).map(|(_, owner)| owner).collect()
         }
         _ => return Err(Error::internal("a batch has neither rows nor a join")),
     };
