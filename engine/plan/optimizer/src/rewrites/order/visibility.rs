@@ -117,8 +117,9 @@ pub fn has_order(plan: &LogicalPlan, known: &dyn Known) -> bool {
 /// Whether its operators show that the rows within a step may have an order.
 /// A walk that starts from one row or from an unsorted table pays nothing for it.
 fn has_ordered_steps(query: &RecursiveQuery) -> bool {
-    let adds_rows = |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_)));
-    has_order(&query.static_term, &Nothing) || query.recursive_term.exists(adds_rows).expect("looking does not fail")
+    let arranges =
+        |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Unnest(_) | LogicalPlan::Union(_) | LogicalPlan::Sort(_)));
+    has_order(&query.static_term, &Nothing) || query.recursive_term.exists(arranges).expect("looking does not fail")
 }
 
 /// Whether its operators show that it has at most one row.

@@ -7,6 +7,7 @@ use crate::rewrites::order::visibility::{Known, Seen, has_one_row_given, has_ord
 use crate::rewrites::subqueries::columns::reads_only;
 use crate::rewrites::subqueries::tables::Tables;
 use datafusion::common::JoinType;
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
@@ -48,7 +49,7 @@ impl<'a> Orders<'a> {
     pub fn note_shared(&self, id: MaterializedCteId, query: &LogicalPlan) {
         if self.has_one_row(query) {
             self.shared_rows.borrow_mut().push(id);
-        } else if self.has_order(query) && !may_be_endless(query) {
+        } else if self.has_order(query) {
             self.shared.borrow_mut().push(id);
         }
     }
@@ -69,7 +70,12 @@ impl<'a> Orders<'a> {
         for at in LookupJoin::of(plan, &[], self).into_iter().flat_map(|lookup| lookup.sides) {
             below[at] = seen;
         }
-        plan.inputs().into_iter().zip(below).any(|(input, seen)| self.shows_shared(id, input, seen))
+        let in_subqueries = plan.apply_subqueries(|subquery| match self.shows_shared(id, subquery, Seen::No) {
+            true => Ok(TreeNodeRecursion::Stop),
+            false => Ok(TreeNodeRecursion::Continue),
+        });
+        matches!(in_subqueries, Ok(TreeNodeRecursion::Stop))
+            || plan.inputs().into_iter().zip(below).any(|(input, seen)| self.shows_shared(id, input, seen))
     }
 
     pub fn has_order(&self, plan: &LogicalPlan) -> bool {
@@ -161,11 +167,6 @@ fn equates_sides(condition: &Expr, join: &Join) -> bool {
     let reads =
         |one: &Expr, other: &Expr| reads_only(one, join.left.schema()) && reads_only(other, join.right.schema());
     reads(left, right) || reads(right, left)
-}
-
-/// A single step of a recursion always ends.
-fn may_be_endless(plan: &LogicalPlan) -> bool {
-    is_recursive(plan) && any_node(plan, |node| matches!(node, LogicalPlan::RecursiveQuery(_)))
 }
 
 /// Whether its rows come from a recursion, or from the last step of one, and no operator has gathered or limited them.
