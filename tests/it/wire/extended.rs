@@ -381,10 +381,12 @@ async fn pipelined_constants_outlive_their_cached_statement() {
 async fn pipelined_inserts_draw_their_numbers_once_if_a_later_value_fails() {
     let server = Server::start().await;
     let (session, (mut client, _)) = (server.connect().await, raw_login(&server));
-    for (rows, rows_count) in [("(10 / $1::int)", 1), ("(0), (10 / $1::int)", 2)] {
-        session.run("DROP TABLE IF EXISTS t; CREATE TABLE t (v int, n serial)").await;
+    let (one_row, two_rows) = (("(10 / $1::int)", 1), ("(0), (10 / $1::int)", 2));
+    let tables = ["v int, n serial", "n serial, v int"];
+    for (columns, (rows, rows_count)) in tables.into_iter().flat_map(|it| [(it, one_row), (it, two_rows)]) {
+        session.run(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t ({columns})")).await;
         for divisor in ["1", "2", "3", "4", "0", "5"] {
-            client.parse("", &format!("INSERT INTO t VALUES {rows} RETURNING n"), &[]);
+            client.parse("", &format!("INSERT INTO t (v) VALUES {rows} RETURNING n"), &[]);
             client.bind("", "", &[Some(divisor)], false);
             client.execute("", 0);
         }
@@ -392,7 +394,8 @@ async fn pipelined_inserts_draw_their_numbers_once_if_a_later_value_fails() {
         // The value follows the number of columns and its own length.
         let returned = client.read_until('Z').into_iter().filter(|message| message.tag == 'D');
         let found = returned.map(|message| String::from_utf8_lossy(&message.body[6..]).into_owned());
-        assert_eq!(Vec::from_iter(found), Vec::from_iter((1..=4 * rows_count).map(|n| n.to_string())), "{rows}");
+        let expected = (1..=4 * rows_count).map(|n| n.to_string());
+        assert_eq!(Vec::from_iter(found), Vec::from_iter(expected), "{columns}: {rows}");
     }
 }
 

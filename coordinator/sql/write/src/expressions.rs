@@ -166,7 +166,10 @@ pub(crate) fn reader(table: &TableDef, row: &[Column]) -> impl Fn(StoredColumn) 
 
 /// Expressions that read only the parameters of their statement.
 pub(crate) struct ParameterExpressions {
+    /// It computes the immutable expressions first, as PostgreSQL does. If one fails, no number is drawn from a sequence.
     evaluator: Evaluator,
+    /// Where the evaluator has each expression.
+    positions: Vec<usize>,
     parameters: Arc<Schema>,
     pub is_volatile: bool,
 }
@@ -183,8 +186,13 @@ impl ParameterExpressions {
             });
         }
         let is_volatile = values.iter().any(|value| value.volatility() == Volatility::Volatile);
+        let mut ordered = Vec::from_iter(values.into_iter().enumerate());
+        ordered.sort_by_cached_key(|(_, value)| value.volatility() != Volatility::Immutable);
+        let mut positions = Vec::from_iter(0..ordered.len());
+        positions.sort_by_key(|at| ordered[*at].0);
+        let values = Vec::from_iter(ordered.into_iter().map(|(_, value)| value));
         let evaluator = Evaluator::new(&values, &inputs, &session.settings())?;
-        Ok(ParameterExpressions { evaluator, parameters: schema_of(&inputs), is_volatile })
+        Ok(ParameterExpressions { evaluator, positions, parameters: schema_of(&inputs), is_volatile })
     }
 
     /// Returns a column for each expression, with a row for each list of parameters.
@@ -202,7 +210,8 @@ impl ParameterExpressions {
             inputs.push(column.map_err(to_error)?);
         }
         let inputs = proto::batch_of(Arc::clone(&self.parameters), inputs, all.len()).map_err(internal)?;
-        self.evaluator.evaluate(&inputs, &session.scope().await?.around)
+        let values = self.evaluator.evaluate(&inputs, &session.scope().await?.around)?;
+        Ok(self.positions.iter().map(|at| Arc::clone(&values[*at])).collect())
     }
 }
 

@@ -5,7 +5,7 @@
 //! - Gathering a statement has no effect. Rights, locks and the snapshot are those of the time when the batch runs.
 //! - A batch waits for no row. It would take rows in another order than its client has chosen, and could cause a deadlock.
 //! - The rows of an INSERT are computed once, so a statement that runs again draws no second number from a sequence. Only
-//!   single rows that are computed together, a column at a time, are computed again if one of their values fails.
+//!   single rows that are computed together, a column at a time, are computed again if a value fails that is not immutable.
 
 use super::measure::Measure;
 use crate::audited::audit_statement;
