@@ -1,4 +1,4 @@
-# Builds the files of a release. For a tag such as v0.5.0, it attaches them to a draft, which a maintainer publishes.
+# Builds the files of a release. For a tag such as v0.6.0, it attaches them to a draft, which a maintainer publishes.
 name: Release
 
 on:

@@ -1,4 +1,4 @@
-# From the root of the repository: docker build -f coordinator/cli/package/Dockerfile -t seriatim:0.5.0 .
+# From the root of the repository: docker build -f coordinator/cli/package/Dockerfile -t seriatim:0.6.0 .
 # build.sh uses this file too. It brings its own base, and a folder that takes the place of the stage "build".
 ARG BASE=debian:bookworm-slim
 

@@ -7,7 +7,7 @@ x-environment: &environment
   PGPASSWORD: ${SERIATIM_SUPERUSER_PASSWORD}
 
 x-server: &server
-  image: seriatim:0.5.0
+  image: seriatim:0.6.0
   pull_policy: never
   command:
     - server
@@ -29,7 +29,7 @@ x-server: &server
 services:
   # Makes one certificate for all three names. The CA's key stays in a volume that no server has.
   certificates:
-    image: seriatim:0.5.0
+    image: seriatim:0.6.0
     build: {context: ../../.., dockerfile: coordinator/cli/package/Dockerfile}
     pull_policy: build
     entrypoint: [sh, -ec]

@@ -68,7 +68,7 @@ spec:
       containers:
         - name: seriatim
           # Put in the registry that you have pushed the image to.
-          image: registry.example/seriatim:0.5.0
+          image: registry.example/seriatim:0.6.0
           args:
             - server
             - --peers=seriatim-1.seriatim-peers,seriatim-2.seriatim-peers,seriatim-3.seriatim-peers
