@@ -31,13 +31,13 @@
 //! | `5f96ad8` | binary log entries, the cluster version, the list of servers |
 //! | `6f80fe4` | reserved ids, rules, holds, publications, slots; tiered segments and packed removals (node format 6) |
 //! | `0b99137` | dropped chunks, converted columns, grown row types, reminders of paused jobs |
-//! | `7984474` | finished rows, collations, text search, triggers of views, shapes, vectors, late space columns; 0.5.0 |
+//! | `7984474` | finished rows, collations, text search, triggers of views, shapes, vectors, late space columns |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
 //!
-//! The releases `ab3e325`, `d63bcdb` and `aa2d92c` were recorded from outside, each with its own `filled.sql`. They also have `servers.tar.gz`
-//! (three processes of `seriatim server`), and their queries include some that must fail, whose answer is `ERROR` and the message.
+//! The releases `ab3e325`, `d63bcdb`, `aa2d92c` and `0a517079` were recorded from outside, each with its own `filled.sql`. They also have
+//! `servers.tar.gz` (three processes of `seriatim server`), and their queries include some that must fail, whose answer is `ERROR` and the message.
 
 use crate::backups::backup;
 use crate::cluster::{
@@ -67,8 +67,9 @@ const FIRST_AS_POSTGRES_18: usize = 20;
 const NEWEST: usize = FORMATS.len() - 1;
 
 const SECOND_RELEASE: &str = "ab3e325";
+pub const PREVIOUS_RELEASE: &str = "0a517079";
 /// They are not among `FORMATS`, because `record` cannot continue from their queries.
-const LATER_RELEASES: [&str; 3] = [SECOND_RELEASE, "d63bcdb", "aa2d92c"];
+const LATER_RELEASES: [&str; 4] = [SECOND_RELEASE, "d63bcdb", "aa2d92c", PREVIOUS_RELEASE];
 /// Their archives name the folders of coordinators differently from `Cluster`.
 const RENAMED: [(&str, &str); 5] = [
     ("data", "coordinator1"),
@@ -220,7 +221,8 @@ async fn opens_whole(shape: Shape, commits: &[&str]) {
         let session = cluster.connect_after_recovery().await;
         check_written(&session, release).await;
         let versions = "SELECT current_setting('server_version'), current_setting('seriatim.timescaledb_version')";
-        let expected = if FORMATS[FIRST_AS_POSTGRES_18..].contains(&release) { "18.6|2.28.3" } else { "15.18|2.13.1" };
+        let is_recent = release == PREVIOUS_RELEASE || FORMATS[FIRST_AS_POSTGRES_18..].contains(&release);
+        let expected = if is_recent { "18.6|2.28.3" } else { "15.18|2.13.1" };
         assert_eq!(session.lines(versions).await, [expected], "{release}");
         if release == FORMATS[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
