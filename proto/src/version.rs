@@ -10,9 +10,8 @@ use std::cell::RefCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Version 24 is that of release 0.4.0. From 25 on, chunks can be put back, a drop may use the reserve of a full disk,
-/// and a node tells which rows are held.
-pub const WIRE: Window = Window { previous: 24, current: 25 };
+/// Version 25 is that of release 0.5.0.
+pub const WIRE: Window = Window { previous: 25, current: 26 };
 /// From this version on, a node need not sync a decided commit, and a commit can take the lock of its table.
 pub const SHORT_COMMITS_VERSION: u32 = 25;
 

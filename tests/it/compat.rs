@@ -67,7 +67,7 @@ const FIRST_AS_POSTGRES_18: usize = 20;
 const NEWEST: usize = FORMATS.len() - 1;
 
 const SECOND_RELEASE: &str = "ab3e325";
-pub const PREVIOUS_RELEASE: &str = "0a517079";
+const PREVIOUS_RELEASE: &str = "0a517079";
 /// They are not among `FORMATS`, because `record` cannot continue from their queries.
 const LATER_RELEASES: [&str; 4] = [SECOND_RELEASE, "d63bcdb", "aa2d92c", PREVIOUS_RELEASE];
 /// Their archives name the folders of coordinators differently from `Cluster`.

@@ -25,13 +25,13 @@ pub async fn make_bills(session: &Session) {
 }
 
 /// Of the days before 2025-01-09.
-pub async fn refresh_bills(session: &Session) {
+async fn refresh_bills(session: &Session) {
     for view in ["joined", "priced", "stamped"] {
         session.run(&format!("CALL refresh_continuous_aggregate('{view}', NULL, '2025-01-09 00:00Z')")).await;
     }
 }
 
-pub async fn check_bills(session: &Session, costs: [&str; 3]) {
+async fn check_bills(session: &Session, costs: [&str; 3]) {
     assert_eq!(session.lines("SELECT sum FROM joined ORDER BY day").await, costs);
     assert_eq!(session.lines("SELECT cost FROM priced ORDER BY day").await, costs);
     assert_eq!(session.lines("SELECT sum FROM stamped ORDER BY day LIMIT 3").await, ["10", "20", "30"]);

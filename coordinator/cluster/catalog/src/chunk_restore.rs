@@ -5,7 +5,7 @@
 //! time, and is refused otherwise.
 
 use crate::objects::Gaps;
-use crate::{CatalogChange, CatalogState, GAPS_VERSION};
+use crate::{CatalogChange, CatalogState};
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, TableDef};
 use proto::{ChunkId, Error, Result, SqlState, TableId, TimeRanges};
@@ -57,7 +57,9 @@ impl ChunkRestore {
     /// # Errors
     /// `42809` for a relation without chunks of its own, `55000` before the upgrade is finalized.
     pub fn new(today: Arc<CatalogState>, table: TableId, window: TimeRanges) -> Result<ChunkRestore> {
-        today.check_version(GAPS_VERSION, "restoring chunks")?;
+        if !today.records_gaps() {
+            today.check_version(proto::version::WIRE.current, "restoring chunks")?;
+        }
         let table = Arc::clone(today.existing_table(table)?);
         if table.is_partitioned() || table.query.is_some() || crate::temporary::is_temporary(&table.schema) {
             let text = format!("cannot restore chunks of \"{}\"", table.name);

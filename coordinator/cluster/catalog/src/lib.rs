@@ -61,11 +61,11 @@ pub use extract::{Numbers, SelectedTable, Selection};
 pub use indexed::{Indexed, Tag};
 pub use objects::{
     Action, Age, ArgumentDef, BackupId, BackupPolicy, BucketState, CHUNKS_MAX_OPTION, Call, ColumnNames, CronCommand,
-    DATABASE_OWNER, Database, DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef,
-    GAPS_VERSION, Grant, Grantee, Grants, HeldRoles, HintPlace, Hints, Job, JobRun, JobRuns, NodeDef,
-    PAUSED_BY_VERSION, Privilege, Publication, PublishedAction, Restorer, RetiredSet, Right, Rights, Role, RuleDef,
-    RuleGroup, Schema, Securable, SequenceDef, SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody,
-    node_of_member, predefined, rights_of, sequence_of,
+    DATABASE_OWNER, Database, DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant,
+    Grantee, Grants, HeldRoles, HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, PAUSED_BY_VERSION, Privilege,
+    Publication, PublishedAction, Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable,
+    SequenceDef, SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined,
+    rights_of, sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
 pub use placement::{Loss, Placement, VACANT, crowding, is_second_copy};

@@ -147,7 +147,7 @@ pub struct IndexDef {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trigram_items: Vec<usize>,
     /// The operator class of an index over a `vector`. Only dumps need it, because pgvector's `hnsw` has no default.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_class: Option<String>,
     /// Of an exclusion constraint that is `DEFERRABLE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

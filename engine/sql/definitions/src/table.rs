@@ -20,7 +20,7 @@ pub struct ColumnDef {
     pub ty: PgType,
     pub nullable: bool,
     /// The name of its `NOT NULL` constraint, unless that has the usual one.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_null_name: Option<String>,
     /// It has the column's type.
     pub default: Option<Stored>,
@@ -121,7 +121,7 @@ pub struct KeyDef {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sorting: Vec<Sorting>,
     /// `NULLS NOT DISTINCT`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_equal_nulls: bool,
 }
 
@@ -164,7 +164,7 @@ pub struct ForeignKeyDef {
     pub referenced: Vec<ColumnId>,
     pub on_delete: ReferenceAction,
     /// The columns that `ON DELETE SET NULL` or `SET DEFAULT` sets. Without any, it sets all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub set_on_delete: Vec<ColumnId>,
     pub on_update: ReferenceAction,
     /// `INITIALLY DEFERRED`: looked after when the transaction commits.

@@ -39,7 +39,7 @@ pub struct TriggerDef {
     #[serde(default)]
     pub firing: Firing,
     /// Only a constraint trigger has it.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub constraint: Option<TriggerTiming>,
     /// INSTEAD OF, on a view. It runs like a BEFORE trigger of rows, and the rows are not stored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -15,7 +15,6 @@ pub struct ColumnRef(pub u32);
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Expr {
     pub ty: PgType,
-    #[serde(deserialize_with = "noting_additions")]
     pub kind: ExprKind,
     /// Only copies count. The other expressions are in proportion to the text of their statement.
     #[serde(skip)]
@@ -177,15 +176,6 @@ impl Comparison {
             Comparison::GtEq => ">=",
         }
     }
-}
-
-/// The previous release would test a row without a named type as one value.
-fn noting_additions<'de, D: serde::Deserializer<'de>>(from: D) -> Result<ExprKind, D::Error> {
-    ExprKind::deserialize(from).inspect(|kind| {
-        if matches!(kind, ExprKind::Is { value, test: Test::NullFields, .. } if value.ty.has_fields()) {
-            proto::version::note_addition(format_args!("IS NULL on a whole row"));
-        }
-    })
 }
 
 /// Whichever construct copies an operand, the copy counts against the statement's allowance for as long as it exists.

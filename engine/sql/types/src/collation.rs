@@ -129,7 +129,6 @@ impl Serialize for Collation {
 impl<'de> Deserialize<'de> for Collation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Collation, D::Error> {
         let name = String::deserialize(deserializer)?;
-        proto::version::note_addition(format_args!("collation \"{name}\""));
         Collation::named(&name).ok_or_else(|| serde::de::Error::custom(format!("collation {name} does not exist")))
     }
 }

@@ -30,7 +30,7 @@ impl CatalogState {
     }
 
     pub(super) fn open_gap(&mut self, dropped: &ChunkDef) {
-        if self.cluster_version() >= crate::GAPS_VERSION {
+        if self.records_gaps() {
             let mut gaps = self.gaps.remove(&dropped.table).unwrap_or_default();
             Arc::make_mut(&mut gaps).open(dropped);
             self.gaps.insert(dropped.table, gaps);

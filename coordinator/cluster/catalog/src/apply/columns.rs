@@ -94,7 +94,7 @@ impl CatalogState {
     }
 
     pub(crate) fn count_conversion(&mut self, table: TableId, column: ColumnId) {
-        if self.cluster_version() >= crate::GAPS_VERSION {
+        if self.records_gaps() {
             let count = self.conversions_count(table, column);
             let mut counts = self.conversions.remove(&table).unwrap_or_default();
             counts.insert(column, count + 1);

@@ -55,7 +55,7 @@ pub struct NodeAlteration {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ColumnAlteration {
     pub nullable: Option<bool>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_null_name: Option<String>,
     #[serde(default, with = "present")]
     pub default: Option<Option<Stored>>,

@@ -24,7 +24,7 @@ pub struct Job {
     pub table: Option<TableId>,
     pub action: Action,
     /// Further keys in the configuration of a policy about chunks, with their values in JSON.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "proto::version::added_field")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,
     pub schedule_interval: Span,
     /// Zero: without limit.
@@ -319,7 +319,7 @@ pub enum Action {
     Rules(RuleGroup),
     /// Queues the chunks that are older for the tier, and those that have changed there.
     Tiering(Age),
-    Cron(#[serde(deserialize_with = "proto::version::added_field")] CronCommand),
+    Cron(CronCommand),
 }
 
 impl Action {

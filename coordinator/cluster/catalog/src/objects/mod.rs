@@ -22,7 +22,6 @@ pub use backups::{BackupId, Restorer};
 pub use chunks::{HintPlace, Hints};
 pub use databases::{Database, DefaultGrants, Extension, Schema};
 pub use functions::{ArgumentDef, FunctionDef};
-pub use gaps::GAPS_VERSION;
 pub(crate) use gaps::Gaps;
 pub use jobs::{
     Action, Age, BackupPolicy, CHUNKS_MAX_OPTION, Call, CronCommand, FIRST_USER_JOB, Job, JobRun, JobRuns,

@@ -59,7 +59,7 @@ struct AnyView {
     options: Option<Vec<String>>,
     check_option: Option<CheckOption>,
     comment: Option<String>,
-    #[serde(default, deserialize_with = "proto::version::added_field")]
+    #[serde(default)]
     triggers: Vec<TriggerDef>,
     #[serde(default)]
     sql: String,

@@ -37,7 +37,7 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// rows in continuous aggregates, no disabled foreign keys, no collations and no order of the expressions of an index. It has no
 /// text search, equal NULLs in keys, constraint triggers, names of NOT NULL constraints and jobs of pg_cron, and reports PostgreSQL 15.
 /// Its servers have no zones.
-pub const FORMAT: Window = Window { previous: 21, current: 22 };
+pub const FORMAT: Window = Window { previous: 22, current: 23 };
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;
 const CHECKED_FROM: usize = 16;

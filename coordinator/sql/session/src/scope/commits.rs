@@ -3,7 +3,7 @@
 use super::past::instant;
 use arrow::array::{ArrayRef, AsArray, StringArray};
 use arrow::datatypes::{Int64Type, TimestampMicrosecondType};
-use catalog::{GAPS_VERSION, Period};
+use catalog::Period;
 use cluster::Snapshot;
 use gateway::Cluster;
 use parking_lot::Mutex;
@@ -45,12 +45,7 @@ impl Since {
     /// As `Cluster::past`.
     pub fn period(self, cluster: &Cluster, reader: &Snapshot) -> Result<Period> {
         let time_us = if let Since::Time(time_us) = self { time_us } else { i64::MIN };
-        let past = cluster.past(time_us, reader);
-        // A leader of release 0.4.0 takes that for a time, which is too long ago.
-        if time_us == i64::MIN && past.as_ref().is_err_and(|error| error.code == SqlState::SNAPSHOT_TOO_OLD) {
-            cluster.catalog().check_version(GAPS_VERSION, "reading the whole history")?;
-        }
-        let period = cluster.period(past?.0.min(reader.seq()), reader.seq())?;
+        let period = cluster.period(cluster.past(time_us, reader)?.0.min(reader.seq()), reader.seq())?;
         let Since::Position(position) = self else { return Ok(period) };
         let after = period.positions.snapshot_at(position);
         if after < period.after {

@@ -1,7 +1,7 @@
 //! The Postgres types that Seriatim knows. Each built-in type is a variant of [`PgType`] and a row of the table below it.
 //!
 //! `facts` says what a row declares. `properties` answers questions about a type, `spelling` reads and writes its name, and
-//! `fields` maps it to Arrow. `stored` has its form in the catalog.
+//! `fields` maps it to Arrow.
 //! `limits`, `range_type` and `user_type` are parts of variants, and `extension` has the extensions.
 //! Each of the other modules has the [`CanonicalText`] or the [`CanonicalBytes`] of a type.
 
@@ -13,7 +13,6 @@ mod limits;
 mod properties;
 mod range_type;
 mod spelling;
-mod stored;
 mod user_type;
 
 pub mod bits;
@@ -44,7 +43,6 @@ use serde::{Deserialize, Serialize};
 
 /// Variants are stored, so a new one goes last.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(remote = "Self")]
 pub enum PgType {
     Bool,
     Int2,

@@ -3,7 +3,7 @@
 use crate::session::Session;
 use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use catalog::{Action, CatalogChange, CatalogState, ChunkMove, ChunkRestore, GAPS_VERSION, Tag};
+use catalog::{Action, CatalogChange, CatalogState, ChunkMove, ChunkRestore, Tag};
 use cluster::locks::Mode;
 use ddl::errors::{invalid_value, wrong_state};
 use ddl::{Commits, Context, Partials, Refresh};
@@ -197,8 +197,8 @@ impl Run {
         if self.conflicts_count > 0 {
             notes.push(format!("{} rows were left out, because later rows have their keys", self.conflicts_count));
         }
-        // Conversions of columns are counted only from that version on, so the plan could not check for earlier ones.
-        if plan.steps.iter().any(|step| !step.chunks.is_empty() && step.then.cluster_version() < GAPS_VERSION) {
+        // Conversions of columns are counted only since release 0.5, so the plan could not check for earlier ones.
+        if plan.steps.iter().any(|step| !step.chunks.is_empty() && !step.then.records_gaps()) {
             let note = "some rows are from before the upgrade to 0.5 was finalized; check their values if ALTER TABLE or \
                         ALTER TYPE converted or filled a column between their drop or backup and that moment";
             notes.push(note.to_owned());

@@ -5,7 +5,7 @@ use super::{rows, run, table_of};
 use crate::scope::commits::Since;
 use crate::session::Session;
 use crate::statements::restore_chunks::undo_drops_of;
-use catalog::{CatalogChange, CatalogState, GAPS_VERSION};
+use catalog::{CatalogChange, CatalogState};
 use cluster::locks::Mode;
 use ddl::Context;
 use ddl::errors::{invalid_value, wrong_state};
@@ -81,7 +81,7 @@ fn check_unconverted(then: &CatalogState, now: &CatalogState, table: &TableDef, 
     let is_converted = |id| then.conversions_count(table.id, id) != now.conversions_count(table.id, id);
     let text = match table.columns.iter().find(|column| is_converted(column.id)) {
         Some(column) => format!("column \"{}\" has been converted or filled since commit {position}", column.name),
-        None if then.cluster_version() < GAPS_VERSION => {
+        None if !then.records_gaps() => {
             format!("cannot revert commit {position}, because the upgrade to 0.5 was not finalized then")
         }
         None => return Ok(()),
