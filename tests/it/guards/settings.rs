@@ -56,8 +56,8 @@ async fn an_ignored_clause_warns_whenever_it_runs() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     let warnings = || session.take_notices().iter().map(|notice| notice.message().to_owned()).collect::<Vec<_>>();
-    session.run("CREATE OR REPLACE TABLE t (a integer) ORDER BY (a)").await;
-    assert_eq!(warnings(), ["OR REPLACE is ignored", "ORDER BY is ignored"]);
+    session.run("CREATE TABLE t (a integer) TABLESPACE fast").await;
+    assert_eq!(warnings(), ["TABLESPACE is ignored"]);
     let insert = "INSERT OR IGNORE INTO t VALUES (1)";
     let block = format!("DO $$ BEGIN EXECUTE '{insert}'; END $$");
     for sql in [insert, &block].repeat(5) {

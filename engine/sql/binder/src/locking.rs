@@ -8,9 +8,9 @@
 //! so they narrow the locked rows as they do in PostgreSQL. With SKIP LOCKED or an offset, the limit comes after the calls.
 //! With SKIP LOCKED, so does the select list, and the inner query has no limit, since any number of its rows may be skipped.
 //!
-//! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, and its rows are not locked.
+//! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, so locking it is refused.
 
-use crate::query::unlockable;
+use crate::query::check_lockable;
 use crate::routines::Ids;
 use crate::{BoundQuery, Environment};
 use proto::Result;
@@ -215,8 +215,8 @@ impl Locking<'_> {
 
     /// Adds the addresses of all its sources to the query's columns. Returns how many columns that are.
     fn add_all_addresses(&mut self, query: &mut Query) -> Result<usize> {
-        if unlockable(query).is_some() {
-            return Ok(0);
+        if !matches!(query.body, Body::Values(_)) {
+            check_lockable(query, "FOR UPDATE or FOR SHARE")?;
         }
         let mut all = Vec::new();
         for source in query.sources_mut() {

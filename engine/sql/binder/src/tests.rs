@@ -112,22 +112,16 @@ fn a_named_query_is_computed_once_only_where_that_shows() {
     assert!(!is_shared("(SELECT id FROM t)", "w, w AS x"));
 }
 
-/// PostgreSQL refuses these, and released versions ran them.
 #[test]
-fn extensions_are_bound_and_a_likely_slip_gets_a_warning() {
-    for (sql, warnings_count) in [
-        ("SELECT id FROM t QUALIFY row_number() OVER (ORDER BY at) = 1", 0),
-        ("SELECT name, count(*) FROM t GROUP BY ALL", 0),
-        ("SELECT id FROM t WHERE id == 1", 0),
-        ("SELECT name, count(*) AS n FROM t GROUP BY name HAVING n > 1", 0),
-        ("SELECT id AS n FROM t ORDER BY n + 1", 0),
-        ("SELECT * FROM (SELECT 1)", 0),
-        ("SELECT 1 FROM t JOIN u", 1),
+fn extensions_are_bound() {
+    for sql in [
+        "SELECT id FROM t QUALIFY row_number() OVER (ORDER BY at) = 1",
+        "SELECT name, count(*) FROM t GROUP BY ALL",
+        "SELECT id FROM t WHERE id == 1",
+        "SELECT name, count(*) AS n FROM t GROUP BY name HAVING n > 1",
+        "SELECT id AS n FROM t ORDER BY n + 1",
+        "SELECT * FROM (SELECT 1)",
     ] {
-        assert_eq!(
-            bind(sql).map(|bound| bound.warnings.len()).map_err(|error| error.message),
-            Ok(warnings_count),
-            "{sql}"
-        );
+        assert_eq!(bind(sql).err().map(|error| error.message), None, "{sql}");
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn diagnose(sql: &str, tokens: &[Token], error: Error) -> Error {
         None => return positioned(sql, error),
     };
     let error = match judge(tokens).or_else(|| judge(&with_short_lists(tokens, error.location))) {
-        Some(Verdict::Invalid(token)) => invalid(sql, tokens, token),
+        Some(Verdict::Invalid(token)) => Error { hint: error.hint, ..invalid(sql, tokens, token) },
         Some(Verdict::Unsupported(refusal)) => refusal,
         Some(Verdict::Valid { kind }) => {
             Error { location: error.location, ..Error::unsupported(format!("{place} of {kind}")).hint(HINT) }

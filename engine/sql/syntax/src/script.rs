@@ -123,7 +123,7 @@ pub(crate) fn read<T>(text: &str, node: impl FnOnce(&mut Parser) -> Result<T>) -
 /// `42601` unless the text is one statement.
 pub fn stored_statement(text: &str) -> Result<Statement> {
     read(text, |parser| {
-        parser.keeps_long_names = true;
+        parser.is_former_view = true;
         let statement = parser.statement()?;
         parser.eat(";");
         Ok(statement)

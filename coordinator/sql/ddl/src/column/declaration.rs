@@ -27,7 +27,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
     let ty = ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok);
     let mut column = ColumnDef::new(id, &name, ty.map_err(|error| ast.type_name.name.location().mark(error))?);
     column.domain = column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), true);
-    column.collation = collation::of_new(session, catalog, (&ast.type_name, ast.collation.as_ref()), &column.ty);
+    column.collation = collation::declared(session, catalog, (&ast.type_name, ast.collation.as_ref()), &column.ty)?;
     column.default = domain.and_then(|domain| column_domain::copied_default(domain, column.domain));
     for constraint in &ast.constraints {
         match &constraint.kind {
@@ -56,7 +56,6 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
     for ast in written {
         let name = ast.name.folded();
         let place = table.columns.iter().rposition(|column| column.name == name).expect("the table has the column");
-        collation::warn_if_ignored(session, ast.collation.as_ref(), &table.columns[place].ty).await;
         for constraint in &ast.constraints {
             let ColumnDef { name, ty, .. } = &table.columns[place];
             match &constraint.kind {

@@ -28,7 +28,7 @@ pub async fn create(
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
     let mut def = TypeDef { ty, database, schema, owner, subtype_diff: None, collations: Vec::new() };
     for (name, written) in attributes {
-        add(session, &catalog, &mut def, name, written).await?;
+        add(session, &catalog, &mut def, name, written)?;
     }
     (def.ty.oid, def.ty.array_oid) = (session.new_oid(), session.new_oid());
     session.change(CatalogChange::CreateEnum(def)).await?;
@@ -58,7 +58,7 @@ pub async fn alter(
         match change {
             AttributeChange::Add(name, written) => {
                 ty.fields_min = ty.fields_min.or(is_stored.then_some(ty.attributes().len()));
-                add(session, &catalog, &mut def, name, written).await?;
+                add(session, &catalog, &mut def, name, written)?;
             }
             AttributeChange::Drop { name, if_exists } => match position(ty, name) {
                 Ok(at) => def.remove_field(at),
@@ -67,7 +67,7 @@ pub async fn alter(
             AttributeChange::SetType(name, written) => {
                 let at = position(ty, name)?;
                 let (base, domain) = usable_type(session, &catalog, &written.type_name)?;
-                let collation = collation_of(session, &catalog, written, &base).await;
+                let collation = collation_of(session, &catalog, written, &base)?;
                 (ty.fields.get_or_insert_default()[at].1, ty.domains[at]) = (base, domain);
                 // Stored expressions sort by the collation that they were bound with.
                 let orders = [def.collation_of(at), collation].map(|own| own.filter(|own| own.is_linguistic()));
@@ -89,8 +89,8 @@ pub async fn alter(
     Ok("ALTER TYPE")
 }
 
-async fn add(
-    session: &mut dyn Context,
+fn add(
+    session: &dyn Context,
     catalog: &CatalogState,
     def: &mut TypeDef,
     name: &Ident,
@@ -99,22 +99,20 @@ async fn add(
     let at = def.ty.attributes().len();
     check_columns_count(at)?;
     let (name, (base, domain)) = (new_name(&def.ty, name)?, usable_type(session, catalog, &written.type_name)?);
-    let collation = collation_of(session, catalog, written, &base).await;
+    let collation = collation_of(session, catalog, written, &base)?;
     def.ty.fields.get_or_insert_default().push((name, base));
     def.ty.domains.push(domain);
     def.set_collation(at, collation);
     Ok(())
 }
 
-/// As for a new column, a clause that can have no effect gives a warning.
-async fn collation_of(
-    session: &mut dyn Context,
+fn collation_of(
+    session: &dyn Context,
     catalog: &CatalogState,
     written: &AttributeType,
     base: &PgType,
-) -> Option<Collation> {
-    collation::warn_if_ignored(session, written.collation.as_ref(), base).await;
-    collation::of_new(session, catalog, (&written.type_name, written.collation.as_ref()), base)
+) -> Result<Option<Collation>> {
+    collation::declared(session, catalog, (&written.type_name, written.collation.as_ref()), base)
 }
 
 /// # Errors

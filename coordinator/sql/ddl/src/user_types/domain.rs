@@ -29,8 +29,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateDomainStmt) -> Res
     // It may be made of another domain.
     let base = domain_of(session, &catalog, &create.type_name);
     let (ty, declared) = usable_type(session, &catalog, &create.type_name)?;
-    collation::warn_if_ignored(session, create.collation.as_ref(), &ty).await;
-    let collation = collation::of_new(session, &catalog, (&create.type_name, create.collation.as_ref()), &ty);
+    let collation = collation::declared(session, &catalog, (&create.type_name, create.collation.as_ref()), &ty)?;
     let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
     for constraint in &create.constraints {
         match &constraint.kind {

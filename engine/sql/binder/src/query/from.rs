@@ -97,14 +97,8 @@ impl Binder<'_> {
         if let Some(match_condition) = &written.match_condition {
             kind = JoinKind::AsOf(condition(self, "MATCH_CONDITION", match_condition)?);
         }
-        let condition = match (&written.qual, written.kind) {
-            (JoinQual::On(written), _) => Some(condition(self, "JOIN/ON", written)?),
-            (JoinQual::None, JoinType::Cross | JoinType::AsOf) => None,
-            (JoinQual::None, _) => {
-                let warning = errors::syntax("a JOIN without ON or USING pairs every row with every other");
-                self.warnings.push(warning.hint("Write CROSS JOIN if that is what you mean."));
-                None
-            }
+        let condition = match &written.qual {
+            JoinQual::On(written) => Some(condition(self, "JOIN/ON", written)?),
             _ => (!equalities.is_empty()).then(|| Expr::all(equalities)),
         };
         if let Some(name) = alias {

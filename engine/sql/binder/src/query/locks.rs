@@ -6,22 +6,18 @@ use syntax::ast::{LockClauseStrength, LockWaitPolicy, LockingClause};
 use tree::{Body, Distinct, LockStrength, LockWait, Query, RelationName, RowLock, Rows};
 
 impl Binder<'_> {
-    /// A clause that cannot apply is an error only in the outermost query (`bind_locking`). Elsewhere it gives a warning, because
-    /// released versions run such statements.
-    pub(super) fn add_locks(&mut self, query: &mut Query, clauses: &[LockingClause]) {
+    /// # Errors
+    /// As [`row_locks`].
+    pub(super) fn add_locks(&mut self, query: &mut Query, clauses: &[LockingClause]) -> Result<()> {
         if clauses.is_empty() {
-            return;
+            return Ok(());
         }
-        match (row_locks(query, clauses), &mut query.body) {
-            (Ok(locks), Body::Select(select)) => {
-                self.unrepeatable_count += 1;
-                select.locks.extend(locks);
-            }
-            (Ok(_), _) => {}
-            (Err(error), _) => {
-                self.warnings.push(Error::new(error.code, format!("{}, so no rows are locked", error.message)));
-            }
+        let locks = row_locks(query, clauses)?;
+        if let Body::Select(select) = &mut query.body {
+            self.unrepeatable_count += 1;
+            select.locks.extend(locks);
         }
+        Ok(())
     }
 }
 
@@ -39,9 +35,8 @@ pub(crate) fn row_locks(query: &Query, clauses: &[LockingClause]) -> Result<Vec<
             return Err(errors::undefined_table(message));
         }
     }
-    if let (Some(obstacle), [first, ..]) = (unlockable(query), clauses) {
-        return Err(errors::not_allowed(format!("{} is not allowed with {obstacle}", first.strength))
-            .hint("Lock the rows with a plain SELECT first, and then run this query in the same transaction."));
+    if let [first, ..] = clauses {
+        check_lockable(query, &first.strength.to_string())?;
     }
     let mut locks = Vec::new();
     for (position, source) in sources.into_iter().enumerate() {
@@ -65,8 +60,16 @@ pub(crate) fn row_locks(query: &Query, clauses: &[LockingClause]) -> Result<Vec<
     Ok(locks)
 }
 
+/// # Errors
+/// `0A000` if the rows of the query are not rows of its sources. The message names the locking `clause`.
+pub(crate) fn check_lockable(query: &Query, clause: &str) -> Result<()> {
+    let Some(obstacle) = unlockable(query) else { return Ok(()) };
+    Err(errors::not_allowed(format!("{clause} is not allowed with {obstacle}"))
+        .hint("Lock the rows with a plain SELECT first, and then run this query in the same transaction."))
+}
+
 /// What keeps the rows of the query from being rows of its sources, in PostgreSQL's words.
-pub(crate) fn unlockable(query: &Query) -> Option<&'static str> {
+fn unlockable(query: &Query) -> Option<&'static str> {
     let select = match &query.body {
         Body::Select(select) => select,
         Body::SetOperation(_) => return Some("UNION/INTERSECT/EXCEPT"),

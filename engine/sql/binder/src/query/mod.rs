@@ -29,7 +29,7 @@ use types::PgType;
 
 pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
-pub(crate) use locks::{row_locks, unlockable};
+pub(crate) use locks::{check_lockable, row_locks};
 pub use returned::are_fields;
 pub use stored_rows::bind_to_store;
 pub(crate) use with::{NamedQuery, in_order_of_use, mentions};
@@ -62,7 +62,7 @@ impl Binder<'_> {
     pub(crate) fn query_under(&mut self, with: Option<&ast::WithClause>, written: &ast::SelectStmt) -> Result<Query> {
         self.with_scope(with, |binder| {
             let mut query = binder.after_with(written)?;
-            binder.add_locks(&mut query, &written.locks);
+            binder.add_locks(&mut query, &written.locks)?;
             binder.note_query(&query);
             Ok(query)
         })

@@ -50,11 +50,7 @@ pub fn bind_locking(
 ) -> Result<Option<BoundLocking>> {
     let mut binder = Binder::new(environment, parameters);
     let mut query = binder.query(written)?;
-    let locks = match row_locks(&query, &written.locks) {
-        // An aggregate over rows that are no table's has nothing to lock.
-        Err(_) if has_only_aggregates(&query) && !reads_table(&query, environment) => return Ok(None),
-        locks => locks?,
-    };
+    let locks = row_locks(&query, &written.locks)?;
     let Some(wait) = locks.first().map(|first| first.wait).filter(|wait| locks.iter().all(|it| it.wait == *wait))
     else {
         return Ok(None);
@@ -71,15 +67,6 @@ pub fn bind_locking(
     let counts = if may_skip { take_counts(&mut query) } else { Some((RowsCount::Absent, RowsCount::Absent)) };
     let (Some(counts), Some(targets)) = (counts, binder.locked_tables(&mut query, &locks)?) else { return Ok(None) };
     Ok(Some(BoundLocking { query: binder.finish(query, parameters.len())?, targets, wait, counts, guesses }))
-}
-
-fn has_only_aggregates(query: &Query) -> bool {
-    crate::query::unlockable(query) == Some("aggregate functions")
-}
-
-fn reads_table(query: &Query, environment: &Environment) -> bool {
-    let is_table = |name| matches!(environment.catalog.writable(name), Ok(Some(Writable::Table(_))));
-    query.sources().into_iter().any(|source| matches!(&source.rows, Rows::Relation(name) if is_table(name)))
 }
 
 impl Binder<'_> {

@@ -10,7 +10,6 @@ mod call;
 mod ddl;
 mod expr;
 mod former;
-mod ignored;
 mod json;
 mod names;
 mod operand;
@@ -36,8 +35,8 @@ pub(crate) struct Parser<'a> {
     /// See [`crate::Parsed`].
     pub databases: Vec<String>,
     pub warnings: Vec<Error>,
-    /// Earlier releases did not cut names to 63 bytes, so the views that they stored as text may have longer ones.
-    pub keeps_long_names: bool,
+    /// The text is a view that an early release has stored. Its names may be longer than 63 bytes, and its joins may lack a condition.
+    pub is_former_view: bool,
     pub leading_rows: LeadingRows,
     end: Token<'a>,
     /// Within the DEFAULT of a column, NOT NULL and COLLATE begin the next constraint.
@@ -57,7 +56,7 @@ impl<'a> Parser<'a> {
             next: 0,
             databases: Vec::new(),
             warnings: Vec::new(),
-            keeps_long_names: false,
+            is_former_view: false,
             leading_rows: LeadingRows::new(),
             end: Token { kind: Kind::End, text: "", start: sql.len() },
             is_in_default: false,
@@ -196,7 +195,12 @@ impl<'a> Parser<'a> {
         if self.sees("(") { self.enclosed(item) } else { Ok(Vec::new()) }
     }
 
-    /// Warns of a clause of another database that is accepted, but does not do what it says.
+    /// Fails with PostgreSQL's syntax error if one of the phrases comes next, and adds the way round.
+    fn refuse_clause(&self, phrases: &[&str], hint: &str) -> Result<()> {
+        if self.sees_any(phrases) { self.stop().map_err(|error| error.hint(hint)) } else { Ok(()) }
+    }
+
+    /// Warns of a clause that is accepted, and whose absence cannot change a result.
     pub fn ignored(&mut self, clause: &str) {
         let warning = Error::new(SqlState::WARNING, format!("{clause} is ignored"));
         if !self.warnings.contains(&warning) {

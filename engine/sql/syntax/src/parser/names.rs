@@ -22,7 +22,7 @@ impl Parser<'_> {
             return self.stop();
         }
         let mut value = self.advance().value()?;
-        if token.is_name() && !self.keeps_long_names {
+        if token.is_name() && !self.is_former_view {
             value.truncate(value.floor_char_boundary(NAME_BYTES_MAX));
         }
         Ok(Ident { value, is_quoted: token.kind != Kind::Word, location })

@@ -176,22 +176,4 @@ mod tests {
             assert_eq!((one(written).statement, one(written).warnings), (one(meant).statement, vec![]), "{written}");
         }
     }
-
-    #[test]
-    fn an_ignored_clause_changes_nothing_and_gives_a_warning() {
-        for (sql, clause) in [
-            ("CREATE {} TABLE t ()", "OR REPLACE"),
-            ("CREATE TABLE t (a int) {}", "ORDER BY (a)"),
-            ("CREATE TABLE t (a int PRIMARY KEY {}, b int)", "AUTOINCREMENT"),
-            ("ALTER TABLE t ADD CHECK (a > 0) {}", "NOT ENFORCED"),
-            ("CREATE {} INDEX ON t (a)", "TEMPORARY"),
-            ("CREATE TEMP {} VIEW v AS SELECT 1", "MATERIALIZED"),
-            ("CREATE TABLE t (a int {})", "GENERATED"),
-        ] {
-            let (with, without) = (one(&sql.replace("{}", clause)), one(&sql.replace("{}", "")));
-            let [warning] = &with.warnings[..] else { panic!("{clause}: {:?}", with.warnings) };
-            assert!(clause.starts_with(warning.message.trim_end_matches(" is ignored")), "{warning}");
-            assert_eq!((with.statement, without.warnings), (without.statement, vec![]));
-        }
-    }
 }

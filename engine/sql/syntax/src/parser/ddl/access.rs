@@ -16,7 +16,6 @@ const OTHER_KINDS: [&str; 10] =
 impl Parser<'_> {
     /// A user is a role that may log in unless it says otherwise.
     pub(super) fn create_role(&mut self, is_user: bool) -> Result<DdlStmt> {
-        self.skip_ignored("IF NOT EXISTS");
         let mut create = CreateRoleStmt { names: self.list(Self::unqualified_name)?, ..CreateRoleStmt::default() };
         self.eat("WITH");
         while !self.is_at_end() {
@@ -25,7 +24,8 @@ impl Parser<'_> {
                 create.member_of.extend(self.list(Self::ident)?);
             } else if self.eat_any(&["ROLE", "USER"]) {
                 create.members.extend(self.list(Self::ident)?);
-            } else if self.skip_ignored("SYSID") {
+            } else if self.eat("SYSID") {
+                self.ignored("SYSID");
                 self.signed_number()?;
             } else if self.eat("ADMIN") {
                 create.admins.extend(self.list(Self::ident)?);

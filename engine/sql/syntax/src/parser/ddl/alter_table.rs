@@ -4,7 +4,7 @@ use crate::ast::{
     AlterTableCmd, AlterTableStmt, ColumnChange, DdlStmt, DetachMode, ObjectType, PartitionCmd, QualifiedName,
     TriggerFiring,
 };
-use crate::parser::{Parser, ignored};
+use crate::parser::Parser;
 use proto::{Error, Result};
 
 const STORAGE_COMMANDS: &[&str] =
@@ -22,14 +22,12 @@ impl Parser<'_> {
         if let Some((partition, command)) = self.partition_command(kind)? {
             return Ok(DdlStmt::Partition { parent: name, if_exists, partition, command });
         }
-        self.skip_clauses(ignored::ON_CLUSTER)?;
         let commands = match kind {
             ObjectType::Table | ObjectType::MaterializedView => self.list(Self::table_command)?,
             ObjectType::Index => return self.tune_index(name, if_exists),
             ObjectType::View if self.sees_any(&["SET (", "RESET (", "RENAME"]) => vec![self.table_command()?],
             _ => return self.stop(),
         };
-        self.skip_clauses(ignored::AFTER_ALTER_TABLE)?;
         Ok(DdlStmt::AlterTable(AlterTableStmt { kind, name, only, if_exists, commands }))
     }
 
@@ -57,7 +55,7 @@ impl Parser<'_> {
             }
             () if self.eat("ADD") => self.addition()?,
             () if self.eat("ALTER CONSTRAINT") => {
-                let (name, attributes) = (self.ident()?, self.constraint_attributes());
+                let (name, attributes) = (self.ident()?, self.constraint_attributes()?);
                 if attributes.not_valid || attributes.no_inherit {
                     return Err(Error::unsupported("NOT VALID or NO INHERIT in ALTER CONSTRAINT").hint("Leave it out."));
                 }

@@ -1,7 +1,7 @@
 //! Databases, schemas and extensions.
 
 use crate::ast::{CreateExtensionStmt, CreateSchemaStmt, DdlStmt, DefElem};
-use crate::parser::{Parser, ignored};
+use crate::parser::Parser;
 use proto::Result;
 
 impl Parser<'_> {
@@ -25,7 +25,6 @@ impl Parser<'_> {
             Some(owner) => (owner.clone(), Some(owner)),
             None => (self.schema_name()?, self.after("AUTHORIZATION", Self::ident)?),
         };
-        self.skip_clauses(ignored::OF_SCHEMA)?;
         self.refuse_clause(&["CLONE"], "Copy each table with CREATE TABLE … AS.")?;
         let mut elements = Vec::new();
         while self.sees_schema_element() {

@@ -13,7 +13,7 @@ mod tuning;
 mod types;
 mod view;
 
-use super::{Parser, ignored};
+use super::Parser;
 use crate::ast::{
     AlterObjectStmt, CommentStmt, DdlStmt, DropStmt, ObjectChange, ObjectType, ObjectWithArgs, QualifiedName,
 };
@@ -58,26 +58,21 @@ impl Parser<'_> {
     fn create(&mut self) -> Result<DdlStmt> {
         let or_replace = self.eat("OR REPLACE");
         let temporary = self.persistence()?;
-        if or_replace && self.sees_any(&["TABLE", "SCHEMA", "POLICY"]) {
-            self.ignored("OR REPLACE");
-        }
-        if temporary && !self.sees_any(&["TABLE", "VIEW", "MATERIALIZED", "RECURSIVE", "SEQUENCE"]) {
-            self.ignored("TEMPORARY");
-        }
         match () {
-            () if self.eat("TABLE") => self.create_table(temporary).map(DdlStmt::CreateTable),
-            () if self.sees_any(&["VIEW", "MATERIALIZED", "RECURSIVE"]) => self.create_view(or_replace, temporary),
             () if temporary && self.sees_any(&["FUNCTION", "PROCEDURE"]) => {
                 Err(Error::unsupported("CREATE TEMPORARY FUNCTION").hint("Create the function in the schema pg_temp."))
             }
+            () if temporary && !self.sees_any(&["TABLE", "VIEW", "RECURSIVE", "SEQUENCE"]) => self.stop(),
+            () if self.sees_any(&["VIEW", "MATERIALIZED", "RECURSIVE"]) => self.create_view(or_replace, temporary),
             () if self.eat("FUNCTION") => self.create_routine(or_replace, false),
             () if self.eat("PROCEDURE") => self.create_routine(or_replace, true),
             () if self.eat("AGGREGATE") => self.create_aggregate(or_replace),
             () if self.eat("TRIGGER") => self.create_trigger(or_replace, false).map(DdlStmt::CreateTrig),
-            () if self.eat("SCHEMA") => self.create_schema(),
-            () if self.eat("POLICY") => self.create_policy(),
             () if self.sees_any(&["TRUSTED", "PROCEDURAL", "LANGUAGE"]) => self.create_language(or_replace),
             () if or_replace => self.stop(),
+            () if self.eat("TABLE") => self.create_table(temporary).map(DdlStmt::CreateTable),
+            () if self.eat("SCHEMA") => self.create_schema(),
+            () if self.eat("POLICY") => self.create_policy(),
             () if self.eat("CONSTRAINT TRIGGER") => self.create_trigger(false, true).map(DdlStmt::CreateTrig),
             () if self.eat("INDEX") => self.create_index(false).map(DdlStmt::Index),
             () if self.eat("UNIQUE INDEX") => self.create_index(true).map(DdlStmt::Index),
@@ -102,13 +97,11 @@ impl Parser<'_> {
 
     /// Reads the words before the kind of a new object, and returns whether it is temporary. Everything else is logged.
     fn persistence(&mut self) -> Result<bool> {
-        self.skip_clauses(ignored::AFTER_CREATE)?;
-        let has_scope = self.eat("LOCAL") | self.eat("GLOBAL");
+        let has_scope = self.eat_any(&["LOCAL", "GLOBAL"]);
         let temporary = self.eat_any(&["TEMP", "TEMPORARY"]);
         if has_scope && !temporary {
-            self.ignored("GLOBAL or LOCAL without TEMPORARY");
+            return self.stop();
         }
-        self.skip_clauses(ignored::AFTER_CREATE)?;
         self.refuse_clause(&["SQL SECURITY"], "Create the view WITH (security_invoker).")?;
         self.next += usize::from(self.sees_any(&["UNLOGGED TABLE", "UNLOGGED SEQUENCE"]));
         Ok(temporary)
@@ -119,7 +112,6 @@ impl Parser<'_> {
         if self.sees("GROUP") && self.peek_at(2).is_any(&["ADD", "DROP"]) {
             return self.expect("GROUP", Self::alter_group);
         }
-        self.skip_ignored("ICEBERG");
         let kind = match self.object_type(&[Cast, Column, Constraint, Tablespace, Trigger])? {
             ObjectType::Role => return self.alter_role(),
             ObjectType::Policy => return self.alter_policy(),
@@ -171,7 +163,6 @@ impl Parser<'_> {
     }
 
     fn drop_objects(&mut self) -> Result<DropStmt> {
-        let is_user = self.sees("USER");
         let kind = self.object_type(&[ObjectType::Column, ObjectType::Constraint])?;
         let (concurrently, if_exists) = (kind == ObjectType::Index && self.eat("CONCURRENTLY"), self.eat("IF EXISTS"));
         let (objects, mut table) = match kind {
@@ -180,14 +171,10 @@ impl Parser<'_> {
             }
             _ => (self.list(|parser| parser.object(kind))?, None),
         };
-        let mut cascade = (kind != ObjectType::Role || is_user) && self.cascade();
+        let mut cascade = kind != ObjectType::Role && self.cascade();
         if kind == ObjectType::Database {
             cascade = self.eat_any(&["WITH ( FORCE )", "( FORCE )"]);
         }
-        if cascade && is_user {
-            self.ignored("CASCADE");
-        }
-        self.skip_clauses(ignored::AFTER_DROP)?;
         if kind == ObjectType::Index {
             table = self.after("ON", Self::object_name)?;
         }

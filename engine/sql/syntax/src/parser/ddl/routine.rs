@@ -122,7 +122,7 @@ impl Parser<'_> {
             () if self.eat("TABLE") => FuncReturn::Table(self.enclosed(|parser| {
                 let column = parser.column_def()?;
                 if !column.constraints.is_empty() {
-                    parser.ignored("a constraint in RETURNS TABLE");
+                    return parser.stop();
                 }
                 Ok((column.name, parser.maybe_of_column(column.type_name)))
             })?),
@@ -162,12 +162,13 @@ impl Parser<'_> {
         }
         let table = self.expect("ON", Self::object_name)?;
         // In PostgreSQL, only a constraint trigger has these two clauses.
-        if self.skip_ignored("FROM") {
+        if is_constraint && self.eat("FROM") {
+            self.ignored("FROM");
             self.object_name()?;
         }
-        let attributes = self.constraint_attributes();
+        let attributes = self.constraint_attributes()?;
         if attributes.may_be_deferred() && !is_constraint {
-            self.ignored("DEFERRABLE");
+            return self.stop();
         }
         let (has_transitions, mut transitions) = (self.eat("REFERENCING"), Vec::new());
         while has_transitions && let Some(transition) = self.choose(TriggerTransition::PHRASES) {

@@ -5,8 +5,8 @@ use crate::ast::{
     PartitionRangeDatum, PartitionSpec, SortBy, SortByDir, TableElement, TableLikeClause, TableLikeOption,
     TruncateStmt,
 };
+use crate::parser::Parser;
 use crate::parser::statement::set_once;
-use crate::parser::{Parser, ignored};
 use proto::Result;
 
 impl Parser<'_> {
@@ -14,7 +14,6 @@ impl Parser<'_> {
         let if_not_exists = self.eat("IF NOT EXISTS");
         let mut table = CreateStmt { if_not_exists, ..CreateStmt::new(self.object_name()?, temporary) };
         let parent = self.after("PARTITION OF", Self::object_name)?;
-        self.skip_clauses(ignored::ON_CLUSTER)?;
         let has_only_names = self.sees("(") && self.peek_at(2).is_any(&[",", ")"]);
         let needs_query = parent.is_none() && (has_only_names || !(self.sees("(") || self.is_at_end()));
         if needs_query {
@@ -28,20 +27,17 @@ impl Parser<'_> {
         } else if self.eat("INHERITS") {
             table.inherits = self.enclosed(Self::qualified_name)?;
         }
-        self.skip_table_options()?;
         if self.eat("PARTITION BY") {
             table.partition_by =
                 Some(PartitionSpec { strategy: self.unqualified_name()?, keys: self.enclosed(Self::expr)? });
         }
         table.options = self.storage_options()?;
-        self.skip_table_options()?;
         table.on_commit = self.after("ON COMMIT", |parser| parser.one_of(OnCommitAction::PHRASES))?;
-        self.skip_table_options()?;
+        self.skip_tablespace()?;
         if needs_query || (self.sees("AS") && may_describe_query(&table)) {
             self.require("AS")?;
             table.query = Some(if self.eat("EXECUTE") { self.execute()? } else { self.preparable()? });
             table.with_data = self.with_data();
-            self.skip_clauses(ignored::AFTER_TABLE_AS)?;
         }
         Ok(table)
     }
@@ -84,9 +80,9 @@ impl Parser<'_> {
         Ok(TableLikeClause { source, including })
     }
 
-    fn skip_table_options(&mut self) -> Result<()> {
-        while self.eat("TABLESPACE pg_default") || self.skip_clause(ignored::OF_TABLE)? {
-            self.eat(",");
+    fn skip_tablespace(&mut self) -> Result<()> {
+        if !self.eat("TABLESPACE pg_default") && self.after("TABLESPACE", Self::ident)?.is_some() {
+            self.ignored("TABLESPACE");
         }
         Ok(())
     }
@@ -151,7 +147,6 @@ impl Parser<'_> {
 
     pub(super) fn create_index(&mut self, unique: bool) -> Result<IndexStmt> {
         let concurrently = self.eat("CONCURRENTLY");
-        self.skip_ignored("ASYNC");
         let if_not_exists = self.eat("IF NOT EXISTS");
         let name = (if_not_exists || !self.sees("ON")).then(|| self.unqualified_name()).transpose()?;
         // As an extension, the method may come before the table.
@@ -165,7 +160,6 @@ impl Parser<'_> {
         }
         self.eat("TABLESPACE pg_default");
         let predicate = self.expr_after("WHERE")?;
-        self.skip_clauses(ignored::OF_INDEX)?;
         Ok(IndexStmt {
             name,
             table: table.name,
@@ -200,13 +194,17 @@ impl Parser<'_> {
         Ok((SortBy { expr, direction, nulls_first }, class))
     }
 
+    pub(in crate::parser) fn refuse_partition_list(&self) -> Result<()> {
+        let hint = "Name the partition in the place of its table, or choose the rows with WHERE.";
+        self.refuse_clause(&["PARTITION (", "SUBPARTITION ("], hint)
+    }
+
     pub(super) fn truncate(&mut self) -> Result<TruncateStmt> {
         self.eat("TABLE");
         let (if_exists, relations) = (self.eat("IF EXISTS"), self.list(Self::table_with_descendants)?);
         self.refuse_partition_list()?;
         let restarts_identity = !self.eat("CONTINUE IDENTITY") && self.eat("RESTART IDENTITY");
         let cascade = self.cascade();
-        self.skip_clauses(ignored::ON_CLUSTER)?;
         Ok(TruncateStmt { relations, if_exists, restarts_identity, cascade })
     }
 }

@@ -4,7 +4,7 @@ use crate::ast::{
     CommonTableExpr, DdlStmt, DefElem, Ident, QualifiedName, RangeVar, SelectClause, SelectStmt, Statement, ViewStmt,
     WithClause,
 };
-use crate::parser::{Parser, ignored};
+use crate::parser::Parser;
 use proto::Result;
 
 const CHECK_OPTIONS: [(&str, &str); 3] = [
@@ -16,24 +16,13 @@ const CHECK_OPTIONS: [(&str, &str); 3] = [
 impl Parser<'_> {
     /// It begins at MATERIALIZED, RECURSIVE or VIEW.
     pub(super) fn create_view(&mut self, or_replace: bool, temporary: bool) -> Result<DdlStmt> {
-        // As in earlier releases, `CREATE TEMP MATERIALIZED VIEW` and its like create a plain view.
-        if !self.tokens[self.next - 1].is_any(&["CREATE", "REPLACE"]) {
-            self.skip_ignored("MATERIALIZED");
-        }
         let materialized = self.eat("MATERIALIZED");
         let is_recursive = !materialized && self.eat("RECURSIVE");
         self.require("VIEW")?;
-        let (if_not_exists, name) = (self.eat("IF NOT EXISTS"), self.object_name()?);
-        // This place of IF NOT EXISTS, and an empty list of columns, are extensions.
-        let if_not_exists = if_not_exists || self.eat("IF NOT EXISTS");
-        if if_not_exists && !materialized {
-            self.ignored("IF NOT EXISTS");
-        }
-        self.skip_clauses(ignored::OF_VIEW)?;
+        let (if_not_exists, name) = (materialized && self.eat("IF NOT EXISTS"), self.object_name()?);
+        // An empty list of columns is an extension.
         let columns = if self.eat("( )") { Vec::new() } else { self.enclosed_if_any(Self::ident)? };
-        self.skip_clauses(ignored::OF_VIEW)?;
         let mut options = self.storage_options()?;
-        self.skip_clauses(ignored::OF_VIEW)?;
         self.eat("TABLESPACE pg_default");
         let mut query = self.expect("AS", Self::select_stmt)?;
         if is_recursive {

@@ -53,8 +53,7 @@ fn joined(first: TableRef, steps: Vec<Step>) -> TableRef {
 }
 
 impl Parser<'_> {
-    /// A condition belongs to the last join that has none yet: `a JOIN b JOIN c ON x ON y` joins `b` and `c` first. As an extension,
-    /// a join may stay without one.
+    /// A condition belongs to the last join that has none yet: `a JOIN b JOIN c ON x ON y` joins `b` and `c` first.
     pub(super) fn table_ref(&mut self) -> Result<TableRef> {
         self.nested(|parser| {
             let (first, mut steps) = (parser.table_primary()?, Vec::new());
@@ -67,6 +66,9 @@ impl Parser<'_> {
                 {
                     let (inner, step) = (steps.split_off(at + 1), steps.remove(at));
                     steps.push(Step { right: joined(step.right, inner), qual: parser.join_qual()?, ..step });
+                } else if steps.iter().any(is_open) && !parser.is_former_view {
+                    let hint = "A JOIN needs ON or USING. Write CROSS JOIN to pair every row with every other.";
+                    return parser.stop().map_err(|error| error.hint(hint));
                 } else {
                     return Ok(joined(first, steps));
                 }

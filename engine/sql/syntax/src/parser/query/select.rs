@@ -121,11 +121,7 @@ impl Parser<'_> {
             self.eat("UNLOGGED");
         }
         self.eat("TABLE");
-        let name = self.qualified_name()?;
-        if !self.list_after(",", Self::qualified_name)?.is_empty() {
-            self.ignored("a further name after INTO");
-        }
-        Ok(SelectInto { name, temporary })
+        Ok(SelectInto { name: self.qualified_name()?, temporary })
     }
 
     fn group_clause(&mut self) -> Result<GroupClause> {

@@ -89,7 +89,7 @@ impl Parser<'_> {
         let mut options = Vec::new();
         if self.sees("(") && !self.peek_at(1).is_any(&["(", "SELECT", "VALUES", "TABLE", "WITH"]) {
             options = self.enclosed(Self::explain_option)?;
-        } else if !self.eat("QUERY PLAN") && !self.skip_ignored("ESTIMATE") {
+        } else if !self.eat("QUERY PLAN") {
             for spellings in [&["analyze", "analyse"][..], &["verbose"]] {
                 let option = DefElem { name: spellings[0].to_owned(), value: None, location: self.location() };
                 options.extend(self.eat_any(spellings).then_some(option));
@@ -126,15 +126,9 @@ impl Parser<'_> {
         let name = self.unqualified_name()?;
         let arguments = match () {
             () if self.sees("(") => self.enclosed_or_empty(Self::expr)?,
-            () if self.is_at_end() || self.sees_any(&["WITH", "USING", "DEFAULT"]) => Vec::new(),
+            () if self.is_at_end() || self.sees("WITH") => Vec::new(),
             () => self.list(Self::expr)?,
         };
-        for clause in ["INTO", "USING"] {
-            if self.skip_ignored(clause) {
-                self.list(|parser| parser.expr().and_then(|_| parser.after("AS", Self::ident)))?;
-            }
-        }
-        self.skip_ignored("DEFAULT");
         Ok(Statement::Execute(ExecuteStmt { name, arguments }))
     }
 

@@ -16,8 +16,7 @@ const STANDARD_NAMES: [(&str, &str); 3] = [
 impl Parser<'_> {
     pub(super) fn set_statement(&mut self) -> Result<Statement> {
         let has_scope = !self.sees_setting_name() && !self.sees("SESSION AUTHORIZATION");
-        let is_local =
-            has_scope && !self.eat_any(&["SESSION", "HIVEVAR :"]) && !self.skip_ignored("GLOBAL") && self.eat("LOCAL");
+        let is_local = has_scope && !self.eat_any(&["SESSION", "HIVEVAR :"]) && self.eat("LOCAL");
         Ok(match () {
             () if self.sees_setting_name() => Statement::VariableSet { change: self.setting()?, is_local },
             () if self.eat("CONSTRAINTS") => Statement::ConstraintsSet {
@@ -48,8 +47,8 @@ impl Parser<'_> {
 
     pub(super) fn shown_setting(&mut self) -> Result<Ident> {
         // A scope is an extension, and so is a blank in the place of a dot.
-        if self.peek_at(1).is_name() && !self.sees("SESSION AUTHORIZATION") && !self.eat("SESSION") {
-            self.skip_ignored("GLOBAL");
+        if self.peek_at(1).is_name() && !self.sees("SESSION AUTHORIZATION") {
+            self.eat("SESSION");
         }
         let mut name = self.setting_name()?;
         if !self.is_at_end() {
@@ -96,7 +95,7 @@ impl Parser<'_> {
         }
         let values = match name {
             _ if is_zone && self.eat("INTERVAL") => vec![self.zone_interval()?],
-            "client_encoding" if !is_generic => vec![self.encoding()?],
+            "client_encoding" if !is_generic => vec![self.text()?],
             "search_path" | "temp_tablespaces" => self.list(|parser| Ok(quote_ident(&parser.setting_value()?)))?,
             _ => self.list(Self::setting_value)?,
         };
@@ -132,13 +131,5 @@ impl Parser<'_> {
         let has_unit = self.choose(INTERVAL_FIELDS).is_some() || self.eat_any(&["HOURS", "MINUTES", "SECONDS"]);
         let needs_unit = has_unit && value.trim().parse::<f64>().is_ok();
         Ok(if needs_unit { format!("INTERVAL '{value} {unit}'") } else { format!("INTERVAL '{value}'") })
-    }
-
-    fn encoding(&mut self) -> Result<String> {
-        let name = self.text()?;
-        if self.skip_ignored("COLLATE") {
-            self.text()?;
-        }
-        Ok(name)
     }
 }
