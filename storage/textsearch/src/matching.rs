@@ -2,6 +2,7 @@
 
 use crate::query::{Node, Operator, Query, Term};
 use crate::vector::{Occurrence, Vector};
+use proto::budget::allowance;
 use std::collections::BTreeSet;
 
 /// A vector, or a passage of a text.
@@ -33,12 +34,12 @@ impl Query {
     }
 
     pub(crate) fn holds_for(&self, document: &(impl Document + ?Sized)) -> bool {
-        proto::budget::allowance::checkpoint();
         self.root.as_ref().is_some_and(|root| holds(root, document))
     }
 }
 
 fn holds(node: &Node, document: &(impl Document + ?Sized)) -> bool {
+    allowance::checkpoint();
     match node {
         Node::Term(term) => document.positions(term).next().is_some(),
         Node::Not(inner) => !holds(inner, document),
@@ -59,6 +60,7 @@ struct Ends {
 
 /// `None` if the answer depends on positions that are not known.
 fn ends(node: &Node, document: &(impl Document + ?Sized)) -> Option<Ends> {
+    allowance::checkpoint();
     match node {
         Node::Term(term) => {
             let listed = document.positions(term).map(|position| position.map(usize::from)).collect::<Option<_>>()?;

@@ -2,6 +2,7 @@
 
 use crate::query::{Node, Operator, Query, Term};
 use crate::vector::{Occurrence, POSITION_MAX, Vector, Weight};
+use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use std::f64::consts::LN_2;
@@ -58,6 +59,7 @@ fn or_last(occurrences: &[Occurrence]) -> &[Occurrence] {
 /// The n-th occurrence of a lexeme counts 1/n² of its weight, but the heaviest counts fully.
 fn frequency(weights: &Weights, vector: &Vector, terms: &[&Term]) -> f32 {
     let scores = terms.iter().flat_map(|term| term.entries_in(vector)).map(|(_, all)| {
+        allowance::checkpoint();
         let shares = or_last(all).iter().zip(1..).map(|(it, n)| (weights.of(it), weights.of(it) / (n * n) as f32));
         let (heaviest, share) = shares.clone().fold((-1.0, 0.0), |best, it| if it.0 > best.0 { it } else { best });
         heaviest + shares.map(|(_, share)| share).sum::<f32>() - share
@@ -70,7 +72,7 @@ fn proximity(weights: &Weights, vector: &Vector, terms: &[&Term]) -> f32 {
     let (mut rank, mut earlier) = (None, Vec::<&[Occurrence]>::new());
     for term in terms {
         for (own, other) in term.entries_in(vector).flat_map(|(_, own)| earlier.iter().map(move |it| (own, *it))) {
-            proto::budget::allowance::checkpoint();
+            allowance::checkpoint();
             for (a, b) in or_last(own).iter().flat_map(|a| or_last(other).iter().map(move |b| (a, b))) {
                 let nearness = match a.position.abs_diff(b.position) {
                     0 if !own.is_empty() && !other.is_empty() => continue,
@@ -93,6 +95,7 @@ pub fn cover_density_rank(weights: &Weights, vector: &Vector, query: &Query, nor
     let mut hits = BTreeSet::new();
     for term in query.terms() {
         for (lexeme, all) in term.entries_in(vector) {
+            allowance::checkpoint();
             hits.extend(all.iter().filter(|it| term.takes(it.weight)).map(|it| (*it, lexeme)));
         }
     }

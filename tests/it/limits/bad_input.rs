@@ -244,3 +244,15 @@ fn largest_file(dir: &Path) -> Option<PathBuf> {
     let files = files.filter_map(|path| if path.is_dir() { largest_file(&path) } else { Some(path) });
     files.max_by_key(|path| path.metadata().unwrap().len())
 }
+
+/// The danger: the key of such a text takes minutes, and keeps a thread for queries after its statement has ended.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_text_with_endless_combining_marks_is_not_sorted_in_a_language() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let sorted = |text| format!(r#"SELECT length(x) FROM (VALUES ({text}), ('b')) v(x) ORDER BY x COLLATE "en-x-icu""#);
+    assert_eq!(session.lines(&sorted(r"repeat('a' || repeat(U&'\0301', 30), 1000)")).await, ["31000", "1"]);
+    for text in [r"repeat(U&'\0F71', 3000)", r"repeat('a' || repeat(U&'\0F73', 500), 100)"] {
+        assert_eq!(session.code(&sorted(text)).await, "54000", "{text}");
+    }
+}

@@ -56,6 +56,20 @@ async fn huge_values_are_refused() {
     }
 }
 
+/// The danger: the library compares all pairs of parts, for hours, and goes on after the statement has ended.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn shapes_with_many_parts_are_answered_or_refused() {
+    let (_cluster, session) = start(Shape::Embedded).await;
+    let parcels = "CREATE TABLE parcels AS
+        SELECT ST_Collect(ST_MakeEnvelope(i % 100 * 2, i / 100 * 2, i % 100 * 2 + 1, i / 100 * 2 + 1)) AS area
+        FROM generate_series(0, 9999) i";
+    session.run(parcels).await;
+    assert_eq!(session.value("SELECT ST_IsValid(area) FROM parcels").await, "t");
+    assert_eq!(session.code("SELECT ST_Relate(area, area) FROM parcels").await, "54000");
+    let zigzag = "SELECT ST_MakeLine(ST_Point(i % 2, i) ORDER BY i) AS line FROM generate_series(1, 40000) i";
+    assert_eq!(session.code(&format!("SELECT ST_Relate(line, ST_Point(0, 2)) FROM ({zigzag}) z")).await, "54000");
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn damaged_values_are_read_or_refused_without_a_panic() {
     let (mut cluster, session) = start(Shape::Embedded).await;

@@ -2,6 +2,7 @@
 //!
 //! `wkt`, `wkb` and `geojson` read and write a [`Shape`], and `modifier` fits it to a column. `construct` makes shapes out of others.
 //! A `geometry` is measured by `plane` and compared by `relate`, and a `geography` by `sphere`. `srid` has the coordinate systems.
+//! `validity` tells whether a shape is valid, and `effort` bounds the calls of the library `geo`.
 //!
 //! Invariants
 //! - Little-endian EWKB is the stored form, and two shapes are equal if their bytes are.
@@ -12,6 +13,7 @@ mod bounds;
 pub mod construct;
 mod contact;
 mod digits;
+mod effort;
 pub mod geojson;
 mod modifier;
 mod order;
@@ -20,6 +22,7 @@ pub mod relate;
 mod shape;
 pub mod sphere;
 pub mod srid;
+mod validity;
 pub mod wkb;
 pub mod wkt;
 
@@ -28,6 +31,7 @@ pub use digits::DIGITS;
 pub use modifier::Modifier;
 pub use order::order_key;
 pub use shape::{DEPTH_MAX, Kind, POINTS_MAX, Part, Position, Shape, invalid, no_measures};
+pub use validity::is_valid;
 
 #[cfg(test)]
 mod tests;

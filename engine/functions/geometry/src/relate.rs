@@ -1,21 +1,14 @@
-//! How two shapes lie to each other in the plane, by the DE-9IM model, and whether one is valid.
+//! How two shapes lie to each other in the plane, by the DE-9IM model.
 
 use crate::contact::Contact;
-use crate::plane::{Planar, check_finite, edges, to_geo};
+use crate::effort::{check_edges, check_paths, guarded};
+use crate::plane::{Planar, to_geo};
 use crate::{Bounds, Kind, Part, Shape, invalid};
+use geo::Relate;
 use geo::coordinate_position::CoordPos;
 use geo::dimensions::Dimensions;
 use geo::relate::IntersectionMatrix;
-use geo::sweep::Intersections;
-use geo::{Relate, Validation};
-use proto::budget::allowance;
-use proto::{Error, Result, SqlState};
-use std::panic::{UnwindSafe, catch_unwind};
-
-/// The library keeps each crossing of two edges in memory, and cannot be cancelled.
-const CROSSINGS_MAX: usize = 250_000;
-/// What it takes for a point or a crossing.
-const NODE_BYTES: usize = 400;
+use proto::{Error, Result};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Relation {
@@ -67,7 +60,7 @@ impl Relation {
 /// The nine letters of the matrix.
 ///
 /// # Errors
-/// `22023` for different SRIDs or a broken shape, `0A000` for a mixed collection, and `54000` for too many crossings.
+/// `22023` for different SRIDs or a broken shape, `0A000` for a mixed collection, and `54000` for shapes that are too complex.
 pub fn matrix(a: &Shape, b: &Shape) -> Result<String> {
     computed(a, b).map(|matrix| letters(&matrix))
 }
@@ -92,22 +85,6 @@ pub fn matches(a: &Shape, b: &Shape, pattern: &str) -> Result<bool> {
     computed(a, b)?.matches(&pattern).map_err(|_| malformed())
 }
 
-/// # Errors
-/// `54000` for too many crossings.
-pub fn is_valid(part: &Part) -> Result<bool> {
-    if part.check_complete().is_err() || !part.is_finite() {
-        return Ok(false);
-    }
-    match part {
-        Part::Collection(Kind::GeometryCollection, members) => {
-            return members.iter().try_fold(true, |all, own| Ok(all && is_valid(own)?));
-        }
-        Part::Polygon(_) | Part::Collection(Kind::MultiPolygon, _) => check_effort(&[part])?,
-        _ => {}
-    }
-    guarded(|| to_geo(part).is_valid())
-}
-
 pub(crate) fn computed(a: &Shape, b: &Shape) -> Result<IntersectionMatrix> {
     a.check_srid(b)?;
     for part in [&a.part, &b.part] {
@@ -118,7 +95,8 @@ pub(crate) fn computed(a: &Shape, b: &Shape) -> Result<IntersectionMatrix> {
         }
         part.check_complete()?;
     }
-    check_effort(&[&a.part, &b.part])?;
+    check_paths(&a.part, &b.part)?;
+    check_edges(&[&a.part, &b.part])?;
     let mut letters = letters(&guarded(|| to_geo(&a.part).relate(&to_geo(&b.part)))?);
     // The library rounds crossings, so it may invent or lose a contact where three edges meet.
     if let [Some(row), Some(column)] = [a, b].map(|shape| place_of_edges(&shape.part)) {
@@ -146,34 +124,4 @@ fn place_of_edges(part: &Part) -> Option<usize> {
         Kind::Polygon | Kind::MultiPolygon if has_extent => Some(1),
         _ => None,
     }
-}
-
-fn check_effort(parts: &[&Part]) -> Result<()> {
-    allowance::checkpoint();
-    let mut all = Vec::new();
-    for part in parts {
-        check_finite(part)?;
-        part.each_path(|path| all.extend(edges(path).filter(|edge| edge.start != edge.end)));
-    }
-    if all.len().pow(2) <= CROSSINGS_MAX {
-        return Ok(());
-    }
-    // Each edge meets its neighbor, and three more where the shapes share a border.
-    let count_max = 3 * all.len() + CROSSINGS_MAX;
-    let count = Intersections::from_iter(all).take(count_max).inspect(|_| allowance::checkpoint()).count();
-    if count == count_max {
-        return Err(Error::new(
-            SqlState::PROGRAM_LIMIT_EXCEEDED,
-            format!("the edges cross more than {CROSSINGS_MAX} times"),
-        )
-        .hint("ST_Intersects and ST_DWithin have no such limit."));
-    }
-    allowance::require(count * NODE_BYTES);
-    Ok(())
-}
-
-/// The library asserts that the topology is consistent, which it need not be for an invalid shape.
-fn guarded<T>(work: impl FnOnce() -> T + UnwindSafe) -> Result<T> {
-    catch_unwind(work)
-        .map_err(|_| invalid("the topology of the shapes is inconsistent").hint("Check them with ST_IsValid."))
 }

@@ -55,7 +55,7 @@ fn damaged_input_is_refused_or_gives_a_shape_that_every_function_takes() {
         drop((
             construct::centroid(&shape),
             construct::convex_hull(&shape),
-            relate::is_valid(&shape.part),
+            crate::is_valid(&shape.part),
             plane::area(&shape),
         ));
         let (a, b) = (Planar::new(shape.clone()), Planar::new(other));

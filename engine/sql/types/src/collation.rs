@@ -9,9 +9,11 @@ use crate::PgType;
 use icu_collator::options::CollatorOptions;
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
 use icu_locale_core::Locale;
+use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::LazyLock;
+use unicode_normalization::char::is_combining_mark;
 
 /// It is stored as its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,11 @@ const DEFAULT_OID: u32 = 100;
 const FIRST_FREE_OID: u32 = 12_340;
 /// It sorts before the hexadecimal digits of a key.
 const END_OF_WEIGHTS: char = ' ';
+/// ICU compares each combining mark with the others that follow the same letter, and cannot be interrupted. No language has more than
+/// a few in a row, and Unicode's stream-safe format allows 30.
+const MARKS_IN_ROW_USUAL: usize = 30;
+/// How many such comparisons a text may need beyond the usual ones. That is one run of about 2,000 marks.
+const MARK_PAIRS_MAX: usize = 2_000_000;
 
 static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
     let bytewise = ["default", "C", "POSIX", "ucs_basic", "C.utf8", "C.UTF-8"];
@@ -92,8 +99,13 @@ impl Collator {
     }
 
     /// What the comparisons of `ty` ignore has no weight. They ignore it in the rest of the key as well.
-    pub fn key(&self, text: &str, ty: &PgType) -> String {
+    ///
+    /// # Errors
+    /// `54000` for a text with thousands of combining marks in a row.
+    pub fn key(&self, text: &str, ty: &PgType) -> Result<String> {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        allowance::require(7 * text.len());
+        check_marks(text)?;
         let lowered = (*ty == PgType::Citext).then(|| text.to_lowercase());
         let weighed = if matches!(ty, PgType::Bpchar(_)) { text.trim_end_matches(' ') } else { text };
         let mut weights = Vec::<u8>::with_capacity(2 * text.len());
@@ -103,13 +115,29 @@ impl Collator {
             key.extend([weight >> 4, weight & 15].map(|digit| char::from(DIGITS[usize::from(digit)])));
         }
         key.push(END_OF_WEIGHTS);
-        key + text
+        Ok(key + text)
     }
 
     /// The text of which a key was made.
     pub fn text_of(key: &str) -> &str {
         key.split_once(END_OF_WEIGHTS).map_or("", |(_, text)| text)
     }
+}
+
+fn check_marks(text: &str) -> Result<()> {
+    if text.is_ascii() {
+        return Ok(());
+    }
+    let (mut in_row, mut pairs_count) = (0_usize, 0);
+    for c in text.chars() {
+        in_row = if is_combining_mark(c) { in_row + 1 } else { 0 };
+        pairs_count += in_row.saturating_sub(MARKS_IN_ROW_USUAL);
+        if pairs_count > MARK_PAIRS_MAX {
+            let message = "a text has too many combining marks in a row to be sorted in a language";
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).hint("Sort it with COLLATE \"C\"."));
+        }
+    }
+    Ok(())
 }
 
 impl PgType {
@@ -140,7 +168,7 @@ mod tests {
     #[test]
     fn every_locale_has_rules() {
         for collation in Collation::all().filter(|own| own.name().ends_with("-x-icu")) {
-            let key = Collator::named(collation.name()).unwrap().key("a b", &PgType::Text);
+            let key = Collator::named(collation.name()).unwrap().key("a b", &PgType::Text).unwrap();
             assert_eq!(Collator::text_of(&key), "a b");
         }
     }
@@ -148,6 +176,6 @@ mod tests {
     #[test]
     fn digits_can_count_as_numbers() {
         let collator = Collator::named("und-u-kn-true-x-icu").unwrap();
-        assert!(collator.key("rack 9", &PgType::Text) < collator.key("rack 10", &PgType::Text));
+        assert!(collator.key("rack 9", &PgType::Text).unwrap() < collator.key("rack 10", &PgType::Text).unwrap());
     }
 }

@@ -1,6 +1,7 @@
 //! Chooses the passages of a headline with `MaxFragments`.
 
 use super::{Passage, Text};
+use proto::budget::allowance;
 use std::cmp::Reverse;
 
 /// A cover, or a part of a long one.
@@ -20,11 +21,12 @@ impl Text<'_> {
                 rest.start = fragment.passage.end;
                 fragments.push(fragment);
             }
-            proto::budget::allowance::require(2 * size_of_val(&fragments[..]));
+            allowance::require(2 * size_of_val(&fragments[..]));
         }
         fragments.sort_by_key(|fragment| (Reverse(fragment.hits_count), fragment.words_count));
         let mut wanted_count = self.options.fragments_max;
         for fragment in fragments {
+            allowance::checkpoint();
             if wanted_count > 0 && !is_shown[fragment.passage.clone()].contains(&true) {
                 let passage = self.with_context(fragment, is_shown);
                 is_shown[passage].fill(true);

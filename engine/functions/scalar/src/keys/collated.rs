@@ -31,7 +31,7 @@ fn same_type(types: &[DataType]) -> Option<Overload> {
 fn keys(call: &Call) -> Result<ArrayRef> {
     let change = |texts: &StringArray, name: &str, ty: &PgType| -> Result<StringArray> {
         let collator = Collator::named(name).map_err(raise)?;
-        Ok(texts.iter().map(|text| text.map(|text| collator.key(text, ty))).collect())
+        texts.iter().map(|text| text.map(|text| collator.key(text, ty)).transpose().map_err(raise)).collect()
     };
     changed(&call.array(0)?, &constant(call, 1)?, &described_type(call.scalar(2))?, &change)
 }

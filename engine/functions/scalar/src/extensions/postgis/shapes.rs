@@ -5,7 +5,7 @@ use crate::scalar::{Call, Function};
 use crate::types::BYTEA;
 use arrow::array::ArrayRef;
 use geometry::sphere::Spherical;
-use geometry::{Bounds, Kind, Part, Position, Shape, construct, invalid, plane, relate, sphere, srid};
+use geometry::{Bounds, Kind, Part, Position, Shape, construct, invalid, plane, sphere, srid};
 use proto::{Error, Result};
 
 pub(super) fn functions() -> Vec<Function> {
@@ -90,7 +90,7 @@ fn accessors() -> Vec<Function> {
         by_row!("st_npoints", |shape: Shape| -> i32 { shape.part.points_count() as i32 }),
         by_row!("st_numgeometries", |shape: Shape| -> i32 { members(shape).len() as i32 }),
         by_row!("st_isempty", |shape: Shape| -> bool { shape.part.is_empty() }),
-        by_row!("st_isvalid", |shape: Shape| -> bool { relate::is_valid(&shape.part)? }),
+        by_row!("st_isvalid", |shape: Shape| -> bool { geometry::is_valid(&shape.part)? }),
         by_row!("st_length", |shape: Shape| -> f64 { plane::length(shape) }),
         by_row!("st_area", |shape: Shape| -> f64 { plane::area(shape) }),
         by_row!("geography_length", |shape: Shape, on_spheroid: bool| -> f64 { sphere::length(shape, *on_spheroid) }),
