@@ -75,6 +75,29 @@ async fn statements_that_would_take_all_memory_are_refused() {
     session.run(&format!("INSERT INTO t VALUES {}", list(250_000, |_| "(1,1)".to_owned()))).await;
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_case_has_a_thousand_branches() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = table(&cluster).await;
+    let branches = |branch: fn(usize) -> String| (0..1000).map(branch).collect::<String>();
+    let doubled = 999 * 1000;
+    let cases = [
+        (format!("sum(CASE a {} END)", branches(|at| format!("WHEN {at} THEN {} ", 2 * at))), doubled),
+        (
+            format!("sum(CASE {} END)", branches(|at| format!("WHEN a >= {at} AND a < {at} + 1 THEN a + {at} "))),
+            doubled,
+        ),
+        (format!("sum(CASE {} ELSE (SELECT 1) END)", branches(|at| format!("WHEN s = 'k{at}' THEN 0 "))), 2001),
+        (
+            format!("count(*) FILTER (WHERE CASE {} END)", branches(|at| format!("WHEN a = {at} THEN {} ", at == 900))),
+            1,
+        ),
+    ];
+    for (value, expected) in cases {
+        assert_eq!(session.number(&format!("SELECT {value} FROM t")).await, expected, "{}", &value[..60]);
+    }
+}
+
 /// Planning this to its end takes many minutes, which is longer than a test may take.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow"]

@@ -66,27 +66,49 @@ struct Depth {
     /// `LINKS` since the last comma, with those before each open bracket.
     links: usize,
     outer_links: Vec<usize>,
+    /// For each open CASE, the length of `open` within it. Its branches stand side by side, like the items of a list.
+    cases: Vec<usize>,
 }
 
 impl Depth {
     fn token(&mut self, token: &Token) {
         match token.text.as_bytes() {
-            b"(" | b"[" | b"{" => {
-                self.outer_links.push(self.links);
-                self.open.push(self.chain + 1);
-                self.below += self.chain + 1;
-                self.chain = 0;
+            b"(" | b"[" | b"{" => self.enter(),
+            b")" | b"]" | b"}" => self.leave(),
+            b"," => self.next_item(),
+            _ if token.is("CASE") => {
+                self.chain += 1;
+                self.enter();
+                self.cases.push(self.open.len());
             }
-            b")" | b"]" | b"}" => {
-                self.links = self.outer_links.pop().unwrap_or(0);
-                let surroundings = self.open.pop().unwrap_or(0);
-                self.below -= surroundings;
-                self.chain = surroundings.saturating_sub(1);
-            }
-            b"," => (self.chain, self.links) = (0, self.outer_links.last().copied().unwrap_or(0)),
+            _ if self.is_in_case() && token.is("END") => self.leave(),
+            _ if self.is_in_case() && token.is_any(&["WHEN", "THEN", "ELSE"]) => self.next_item(),
             _ if token.kind == Kind::Word => self.word(token),
             text => self.chain += usize::from(token.kind == Kind::Operator || text == b"::"),
         }
+    }
+
+    fn enter(&mut self) {
+        self.outer_links.push(self.links);
+        self.open.push(self.chain + 1);
+        self.below += self.chain + 1;
+        self.chain = 0;
+    }
+
+    fn leave(&mut self) {
+        self.cases.pop_if(|length| *length == self.open.len());
+        self.links = self.outer_links.pop().unwrap_or(0);
+        let surroundings = self.open.pop().unwrap_or(0);
+        self.below -= surroundings;
+        self.chain = surroundings.saturating_sub(1);
+    }
+
+    fn next_item(&mut self) {
+        (self.chain, self.links) = (0, self.outer_links.last().copied().unwrap_or(0));
+    }
+
+    fn is_in_case(&self) -> bool {
+        self.cases.last() == Some(&self.open.len())
     }
 
     fn word(&mut self, word: &Token) {
@@ -96,7 +118,6 @@ impl Depth {
             "AND",
             "OR",
             "NOT",
-            "CASE",
             "WHEN",
             "UNION",
             "EXCEPT",

@@ -210,9 +210,12 @@ impl<'a> Lifter<'a> {
         };
         let (mut tried, mut branches) = (Tried::default(), Vec::with_capacity(case.when_then_expr.len()));
         for (when, then) in case.when_then_expr {
-            let when = self.deciding(*when, true, &mut place.guarded(tried.then(None)))?;
+            // A guard repeats all earlier conditions, so only the parts that need one get it.
+            let is_plain = !has(&when) && expr_may(Rewrite::Repeat, &when, place.input.schema());
+            let when = if is_plain { *when } else { self.deciding(*when, true, &mut place.guarded(tried.then(None)))? };
             let condition = asked(operand.as_deref(), &when);
-            let then = self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))?;
+            let then =
+                if has(&then) { self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))? } else { *then };
             tried.failed(condition);
             branches.push((Box::new(when), Box::new(then)));
         }
