@@ -1,5 +1,6 @@
 //! The randomized tests must find the bugs of their groups. They run unchanged, each time in a process of their own.
 
+use crate::cluster::{Process, binary, connect, scratch_dir};
 use proto::failpoint::Bug;
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -62,4 +63,21 @@ fn bugs_of_interleavings_are_found() {
 #[ignore = "injected bugs"]
 fn bugs_of_failovers_are_found() {
     all_are_found("replicas::servers::any_one_of_three_machines_may_die", 1, Bug::FAILOVERS);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_panic_in_the_planner_fails_only_its_statement() {
+    for bug in Bug::PANICS {
+        let (dir, mut command) = (scratch_dir(), binary());
+        command.args(["embedded", "--trust", "--sql-addr", "127.0.0.1:0", "--data-dir"]).arg(dir.path().join("data"));
+        command.env("SERIATIM_BUG", format!("{bug:?}"));
+        let server = Process::try_start(command, "sql listening on ", &dir.path().join("log")).unwrap();
+        let mut config = tokio_postgres::Config::new();
+        let session = connect(config.host("127.0.0.1").port(server.address().port()).user("postgres")).await.unwrap();
+        session.run("CREATE TABLE t (n int)").await;
+        session.run("BEGIN; INSERT INTO t VALUES (1); SAVEPOINT before").await;
+        assert_eq!(session.code("SELECT n + 1 AS panics FROM t").await, "XX000");
+        session.run("ROLLBACK TO before; COMMIT").await;
+        assert_eq!(session.number("SELECT count(*) FROM t").await, 1);
+    }
 }

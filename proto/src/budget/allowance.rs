@@ -10,6 +10,7 @@
 
 use super::pool::{Charge, EXPANSIONS};
 use crate::{Error, Result, SqlState, serving};
+use std::any::Any;
 use std::cell::RefCell;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -52,7 +53,8 @@ impl Allowance {
     /// Within another allowance, this is [`nested`], and a refusal ends the outer work.
     ///
     /// # Errors
-    /// `53200` or `54000` when the work has made too much, and those of `check`.
+    /// `53200` or `54000` when the work has made too much, and those of `check`. `XX000` if it has panicked: the work only computes,
+    /// so its statement can fail like any other.
     pub fn run<T>(self, work: impl FnOnce() -> T) -> Result<T> {
         if is_active() {
             return Ok(nested(work));
@@ -70,7 +72,7 @@ impl Allowance {
         }));
         let outcome = catch_unwind(AssertUnwindSafe(work));
         ACCOUNT.set(None);
-        outcome.map_err(|cause| *cause.downcast::<Error>().unwrap_or_else(|other| resume_unwind(other)))
+        outcome.map_err(error_of)
     }
 }
 
@@ -125,6 +127,15 @@ fn release(bytes: usize) {
 fn stop_on(outcome: Result<()>) {
     if let Err(error) = outcome {
         resume_unwind(Box::new(error));
+    }
+}
+
+/// Whatever is neither a refusal nor a panic unwinds further, such as an attempt that is given up.
+fn error_of(cause: Box<dyn Any + Send>) -> Error {
+    let message = cause.downcast_ref::<String>().map(String::as_str).or_else(|| cause.downcast_ref::<&str>().copied());
+    match message {
+        Some(message) => Error::internal(format!("internal error: {message}")),
+        None => *cause.downcast::<Error>().unwrap_or_else(|other| resume_unwind(other)),
     }
 }
 

@@ -288,4 +288,9 @@ bugs! {
     FAILOVERS {
         OnCommitOutlivesRollback (Definitions, Leaders),
     }
+    /// A session must survive these.
+    PANICS {
+        /// Analysis panics for a query that has a column named `panics`.
+        AnalysisPanics,
+    }
 }

@@ -13,6 +13,7 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use functions::error::raise;
 use functions::internal::column_type::check_kept;
 use proto::budget::allowance::checkpoint;
+use proto::failpoint::Bug;
 use resources::interrupt;
 use semantics::plans::Plan;
 use std::any::type_name_of_val;
@@ -83,6 +84,7 @@ impl<F: Fn(LogicalPlan, &ConfigOptions) -> Result<LogicalPlan>> AnalyzerRule for
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
         interrupt::check().map_err(raise)?;
         let before = Arc::clone(plan.schema());
+        assert!(!(Bug::AnalysisPanics.is_on() && before.has_column_with_unqualified_name("panics")), "injected");
         let analyzed = (self.apply)(plan, config)?;
         check_kept(&self.name, &before, analyzed.schema())?;
         Ok(analyzed)
