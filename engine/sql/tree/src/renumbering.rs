@@ -15,6 +15,7 @@ use types::{PgType, UserType, derived_array_oid, element_of_derived};
 /// The constants of these types are oids.
 const OID_TYPES: [&str; 6] = ["Regclass", "Regtype", "Regproc", "Regprocedure", "Regnamespace", "Regrole"];
 
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Renumbering {
     /// The oids that the former catalog has given out. All others are the system's, and stay.
     pub former: Range<u32>,
@@ -29,7 +30,7 @@ impl Renumbering {
         if let Some(element) = element_of_derived(oid) {
             return derived_array_oid(self.oid(element));
         }
-        if self.former.contains(&oid) { self.oids.get(&oid).copied().unwrap_or(0) } else { oid }
+        self.oids.get(&oid).copied().unwrap_or(if self.former.contains(&oid) { 0 } else { oid })
     }
 
     pub fn relation(&self, id: TableId) -> TableId {

@@ -7,7 +7,7 @@ use definitions::{ColumnDomain, Membership, ReplicaIdentity, ReplicaState, Table
 use proto::{ColumnId, NodeName, ReplicaId, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use tree::Stored;
+use tree::{Renumbering, Stored};
 use types::{Collation, PgType, UserType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -227,6 +227,9 @@ pub struct Restored {
     /// The ids of the tables, by those that they have in the backup.
     #[serde(skip)]
     pub new_ids: BTreeMap<TableId, TableId>,
+    /// What becomes of the values of `regclass` and its relatives.
+    #[serde(skip)]
+    pub new_oids: Renumbering,
     /// Tells the operator what came along, and what differs from the backup.
     #[serde(skip)]
     pub notes: Vec<String>,

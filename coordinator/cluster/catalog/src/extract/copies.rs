@@ -53,6 +53,7 @@ impl Extraction<'_> {
         }
         let mut changes = self.surroundings()?;
         restored.next_oid = self.numbers.oid();
+        restored.new_oids = self.oids_for_values();
         restored.roles = self.roles;
         restored.notes = self.notes;
         changes.extend(before.into_iter().chain([CatalogChange::AddRestored(Box::new(restored))]).chain(after));

@@ -2,7 +2,7 @@
 //!
 //! `needs` decides what is restored and which existing objects are used instead · `copies` gives the restored objects their new
 //! oids, names and nodes · `access` keeps them from being more open than they were · `restored` is the change that adds the
-//! relations.
+//! relations · `values` says what becomes of oids in rows.
 //!
 //! Invariants
 //! - No existing table, type, function or privilege is changed.
@@ -13,6 +13,7 @@ mod access;
 mod copies;
 mod needs;
 mod restored;
+mod values;
 
 use crate::temporary::is_temporary;
 use crate::{CatalogChange, CatalogState, FIRST_USER_OID, Relation, errors};

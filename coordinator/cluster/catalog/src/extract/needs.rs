@@ -266,7 +266,7 @@ impl<'a> Extraction<'a> {
         Ok(())
     }
 
-    fn namesake(&self, then: &'a FunctionDef) -> Option<&'a Arc<FunctionDef>> {
+    pub(super) fn namesake(&self, then: &'a FunctionDef) -> Option<&'a Arc<FunctionDef>> {
         let types = then.arguments.iter().map(|argument| self.new_type(&argument.ty)).collect::<Vec<_>>();
         let named = self.target.routines_of_class(then.class(), &self.selection.new_database, &then.schema, &then.name);
         let has_domains = |now: &FunctionDef| domain_names(self.target, now) == domain_names(self.backup, then);

@@ -2,6 +2,7 @@
 //! restore: another cluster's catalog, whose rows then come as `segments`, or as any others do. Where it all is kept, the client knows.
 
 mod job;
+mod object_ids;
 mod partial_restore;
 mod segments;
 

@@ -1,6 +1,7 @@
 //! The restore of one table or one database into a running cluster. It is one transaction, which adds the definitions and the
 //! chunks and then writes the rows. Nobody else sees any of it before the commit.
 
+use super::object_ids::renumbered_rows;
 use crate::{Cluster, Transaction};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::compute::cast;
@@ -143,9 +144,12 @@ impl Transaction {
     /// As `write`.
     pub async fn write_restored(&mut self, former: TableId, rows: RecordBatch) -> Result<u64> {
         let (table, unchecked) = (self.restored_table(former)?, self.unchecked_count());
-        let rows = with_types_of(&table, &rows).map_err(|error| {
+        let mut rows = with_types_of(&table, &rows).map_err(|error| {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("the rows do not fit the table: {error}"))
         })?;
+        if let Some(restored) = self.restored() {
+            rows = renumbered_rows(&table, rows, &|oid| restored.new_oids.oid(oid))?;
+        }
         let count = self.write(&table, rows).await?;
         // They met the exclusion constraints when they were backed up, and the table has no other rows.
         self.set_checked(unchecked);
