@@ -132,6 +132,8 @@ pub struct Metrics {
     pub sessions: Gauge,
     pub queries_waiting: Gauge,
     pub queries_requeued: Counter,
+    /// Calls of the binder, which a cached statement does not need.
+    pub bindings: Counter,
     /// Rewrites of plans that were given up after an error.
     pub rewrites_failed: Counter,
     /// Of transactions that changed something.
@@ -236,6 +238,7 @@ impl Metrics {
             ("seriatim_result_rows_total", &self.rows_sent, "Rows of results."),
             ("seriatim_result_bytes_total", &self.bytes_sent, "Their size as columns."),
             ("seriatim_requeued_queries_total", &self.queries_requeued, "Queries that went back into the queue."),
+            ("seriatim_bindings_total", &self.bindings, "Statements and expressions that were bound."),
             ("seriatim_failed_rewrites_total", &self.rewrites_failed, "Rewrites of plans that failed."),
             ("seriatim_written_rows_total", &self.rows_written, "Rows inserted, copied and updated."),
             (

@@ -2,6 +2,7 @@
 
 use super::RUNS;
 use crate::cluster::{Cluster, Shape};
+use crate::http::started;
 
 /// A setting, its new value, an expression, and the value of that afterwards.
 const CHANGES: [[&str; 4]; 6] = [
@@ -35,23 +36,24 @@ async fn a_repeated_statement_follows_each_setting() {
     }
 }
 
-/// The binder warns of a JOIN without ON, which shows how often a statement is planned.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_prepared_write_is_planned_once_after_a_change() {
-    let cluster = Cluster::start(Shape::Embedded).await;
-    let session = cluster.connect().await;
+    let (_cluster, session, port) = started().await;
     session.run("CREATE TABLE t AS SELECT 1 AS v").await;
-    let update = "UPDATE t SET v = v + 1 FROM (SELECT 1) a JOIN (SELECT 1) b";
-    for sql in [update, &format!("WITH w AS ({update}) SELECT 1"), "SELECT v FROM t JOIN (SELECT 1) a FOR UPDATE OF t"]
-    {
+    let update = "UPDATE t SET v = v + 1 FROM (SELECT 1) a CROSS JOIN (SELECT 1) b";
+    let locking = "SELECT v FROM t CROSS JOIN (SELECT 1) a FOR UPDATE OF t";
+    for sql in [update, &format!("WITH w AS ({update}) SELECT 1"), locking] {
         let statement = session.client.prepare(sql).await.unwrap();
+        let is_bound_again = async || {
+            let before = port.metric("seriatim_bindings_total");
+            session.client.execute(&statement, &[]).await.unwrap();
+            port.metric("seriatim_bindings_total") > before
+        };
         for change in ["SET row_security = off", "ALTER TABLE t ADD extra integer"] {
             session.run(change).await;
-            session.take_notices();
-            for _ in 0..RUNS {
-                session.client.execute(&statement, &[]).await.unwrap();
+            for run in 0..RUNS {
+                assert_eq!(is_bound_again().await, run == 0, "run {run} after {change}: {sql}");
             }
-            assert_eq!(session.take_notices().len(), 1, "{change}: {sql}");
         }
         session.run("RESET ALL; ALTER TABLE t DROP extra").await;
     }

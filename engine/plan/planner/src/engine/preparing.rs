@@ -10,6 +10,7 @@ use binder::Environment;
 use definitions::Stage;
 use functions::error::from_datafusion;
 use proto::Result;
+use proto::metrics::METRICS;
 use semantics::plans::size::plan_bytes;
 use std::sync::Arc;
 use syntax::ast::Statement;
@@ -39,6 +40,7 @@ impl Engine {
     pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
+        METRICS.bindings.add(1);
         self.bounded(context, || {
             let planned = Planner::new(&state, &scope)?.plan(&*query)?;
             Ok(Prepared {
@@ -89,6 +91,7 @@ impl Engine {
     ) -> Result<(T, Dependencies)> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
+        METRICS.bindings.add(1);
         let bound = self.bounded(context, || bind(&Planner::new(&state, &scope)?.environment()))?;
         Ok((bound, Dependencies::of(&scope)))
     }
