@@ -105,7 +105,8 @@ impl LeaseLoop {
                 None if is_first() => security::password(&self.options.data_dir),
                 given => given.clone(),
             };
-            let applied = self.server.apply_configured_password(cluster, password.as_deref()).await;
+            let is_alone = self.options.group.is_none() || cluster.catalog().servers().all().count() == 1;
+            let applied = self.server.apply_configured_password(cluster, password.as_deref(), is_alone).await;
             applied.context("cannot set the password of role postgres")?;
             *is_starting = false;
         }

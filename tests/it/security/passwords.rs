@@ -42,14 +42,25 @@ async fn a_changed_password_outlives_a_failover_and_the_return_of_a_server() {
     password_of(&machines, other).await;
     machines.start(leader);
     assert_eq!(password_of(&machines, leader).await, "configured anew");
+
+    // Whichever of them leads next, it has the first password in its variable.
+    (0..3).for_each(|machine| machines.take(machine).kill());
+    (0..3).for_each(|machine| machines.start(machine));
+    for machine in 0..3 {
+        assert_eq!(password_of(&machines, machine).await, "configured anew");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_start_of_the_cluster_sets_the_configured_password() {
+async fn a_start_sets_the_configured_password_only_if_that_has_changed() {
     let mut machines = Machines::on_loopback(&[]);
     machines.start_as(0, "embedded");
     machines.until(0, "ALTER ROLE postgres PASSWORD 'changed'; SELECT true").await;
     machines.take(0).terminate();
-    machines.start_as(0, "embedded");
-    machines.until(0, "SELECT true").await;
+    let first = Machines::PASSWORD;
+    for (configured, expected) in [(first, "changed"), ("configured anew", "configured anew"), (first, first)] {
+        let server = machines.try_start(0, "embedded", &[("SERIATIM_SUPERUSER_PASSWORD", configured)]).unwrap();
+        assert_eq!(password_of(&machines, 0).await, expected);
+        server.terminate();
+    }
 }

@@ -73,12 +73,18 @@ impl SqlServer {
         })
     }
 
-    /// Once, under the first lease of the process. Role `postgres` gets the `password` if this server leads, or if no server was
-    /// started with it before. So a server that returns to a running cluster undoes neither an `ALTER ROLE` nor a rotation.
+    /// Once, under the first lease of the process. Role `postgres` gets the `password` only if that has changed, so no start undoes an
+    /// `ALTER ROLE`. A server that `is_alone` compares it with that of its last start. The servers of a cluster may still have
+    /// different ones during a rotation, so they compare it with all recent ones.
     ///
     /// # Errors
     /// `28P01` on a leader without `trust`, when the role would be left without any password; those of the commit.
-    pub async fn apply_configured_password(&self, cluster: &Arc<Cluster>, password: Option<&str>) -> Result<()> {
+    pub async fn apply_configured_password(
+        &self,
+        cluster: &Arc<Cluster>,
+        password: Option<&str>,
+        is_alone: bool,
+    ) -> Result<()> {
         let (catalog, leads) = (cluster.catalog(), !cluster.is_remote());
         let superuser = catalog.role(SUPERUSER)?;
         let Some(password) = password else {
@@ -93,10 +99,11 @@ impl SqlServer {
         };
         let matches =
             |verifier: Option<&str>| verifier.and_then(Verifier::parse).is_some_and(|it| it.matches(password));
-        let is_current = matches(superuser.verifier.as_deref());
-        if (is_current || !leads) && superuser.configured_verifiers.iter().any(|known| matches(Some(known))) {
+        let mut earlier = superuser.configured_verifiers.iter().take(if is_alone { 1 } else { usize::MAX });
+        if earlier.any(|known| matches(Some(known))) {
             return Ok(());
         }
+        let is_current = matches(superuser.verifier.as_deref());
         // A new salt would end the tokens of clients.
         let verifier = superuser.verifier.clone().filter(|_| is_current);
         let verifier = verifier.or_else(|| Some(Verifier::from_password(password, &*self.shared.rng).to_string()));
