@@ -104,7 +104,11 @@ impl Cluster {
         let worst_disk = move || disk.health().worst(nodes.disk_health());
         let health = tokio::spawn(Arc::clone(&coordinator).watch_health(worst_disk, stop.0.clone()));
         let stop_routes = safe_to_stop::routes(Arc::clone(&coordinator), options.encryption());
-        // Only now the directory is ours alone.
+        // Only now the directory is ours alone. It may have been open to other users.
+        world
+            .vfs
+            .create_dir(&options.data_dir)
+            .with_context(|| format!("cannot use {}", options.data_dir.display()))?;
         let spill = match options.spill_bytes_max {
             0 => None,
             bytes_max => Some(Spill::open(&options.data_dir.join("coordinator").join("spill"), bytes_max)?),

@@ -6,9 +6,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{Error, Result, SqlState};
 use service::{CopyFiles, FileContent};
-use std::fs::Permissions;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -84,10 +82,7 @@ impl CopyFiles for CopyDir {
                 return Err(self.outside(&path));
             };
             let folder = self.resolved(folder, failed).await?;
-            let unfinished = tempfile::Builder::new()
-                .prefix(".copy-")
-                .permissions(Permissions::from_mode(0o644))
-                .tempfile_in(&folder);
+            let unfinished = tempfile::Builder::new().prefix(".copy-").tempfile_in(&folder);
             let (file, unfinished) = unfinished.map_err(failed)?.into_parts();
             let mut file = File::from_std(file);
             while let Some(bytes) = content.try_next().await? {

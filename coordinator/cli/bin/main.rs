@@ -39,6 +39,7 @@ mod zones;
 use anyhow::Context;
 use args::{Args, Command, LogFormat};
 use http::uploads;
+use nix::sys::stat::{Mode, umask};
 use service::audit;
 use std::fs::OpenOptions;
 use std::io::IsTerminal;
@@ -53,6 +54,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 fn main() -> ExitCode {
+    // Whatever this process creates is for its owner alone, even if a library creates it.
+    let given_mask = umask(Mode::S_IRWXG | Mode::S_IRWXO);
     proto::test_mode::off_by_default();
     proto::version::set_build(env!("SERIATIM_BUILD"));
     if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
@@ -66,6 +69,10 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => return fail(&error),
     };
+    if matches!(args.command, Command::Man(_)) {
+        // Man pages are installed for all users.
+        umask(given_mask);
+    }
     if let Err(error) = start_log(&args) {
         return fail(&error);
     }

@@ -43,7 +43,7 @@ pub trait Vfs: Send + Sync + 'static {
 
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
-    /// Makes a directory and its parents; does nothing when it is there. Durable on return.
+    /// Makes a directory and its parents, unless they are there, and closes the directory to other users. Durable on return.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
 
     /// Makes the names in `dir` durable.

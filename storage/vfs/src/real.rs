@@ -5,14 +5,18 @@
 
 use super::{DirLock, Vfs, VfsFile};
 use parking_lot::Mutex;
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, IoSlice, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
 /// Linux and macOS take at most 1024 slices in one `writev`.
 const SLICES_MAX: usize = 1024;
+/// The bits of a file's mode that give rights to others than its owner.
+const GROUP_AND_OTHERS: u32 = 0o077;
+/// The bit that marks a directory which all users share, such as `/tmp`.
+const STICKY: u32 = 0o1000;
 
 pub struct RealVfs;
 
@@ -63,6 +67,11 @@ impl Vfs for RealVfs {
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
         std::fs::create_dir_all(dir)?;
+        let mode = std::fs::metadata(dir)?.permissions().mode();
+        if mode & GROUP_AND_OTHERS != 0 && mode & STICKY == 0 {
+            // The root of a volume may belong to another user, and some file systems have no modes. Neither must stop a server.
+            let _ = std::fs::set_permissions(dir, Permissions::from_mode(mode & 0o7777 & !GROUP_AND_OTHERS));
+        }
         // Also for one that was there: whoever made it may have died before its name was on disk. The chain of parents is
         // short and this runs once per directory: syncing them all is cheaper than finding out which ones are new.
         dir.ancestors().skip(1).try_for_each(|parent| {

@@ -4,7 +4,7 @@ use anyhow::Context;
 use proto::bucket::Bucket;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::{RealVfs, StoreOptions};
+use storage::{RealVfs, StoreOptions, Vfs};
 use tier::{Client, NodeObjects};
 
 const CACHE_DIR: &str = "tier-cache";
@@ -51,6 +51,12 @@ impl Tier {
     }
 
     fn client(&self) -> anyhow::Result<Option<Client>> {
-        self.tier_to.as_deref().map(Client::open).transpose().context("cannot use --tier-to")
+        let Some(url) = &self.tier_to else { return Ok(None) };
+        let client = Client::open(url).context("cannot use --tier-to")?;
+        if let Some(folder) = url.strip_prefix("file://") {
+            // The folder exists, and this closes it to other users.
+            RealVfs.create_dir(Path::new(folder)).context("cannot use --tier-to")?;
+        }
+        Ok(Some(client))
     }
 }
