@@ -63,7 +63,7 @@ async fn what_became_of_a_policy_is_known_after_a_clean_restart() {
 async fn a_job_of_a_users_own_runs_as_its_owner_and_a_failing_one_is_counted() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
-    session.run("CREATE ROLE worker LOGIN").await;
+    session.run("CREATE ROLE worker LOGIN; GRANT CREATE ON SCHEMA public TO worker").await;
     session.run("CREATE TABLE done (job integer, who text, n integer)").await;
     session.run("GRANT INSERT ON done TO worker").await;
     session.run("SET ROLE worker").await;

@@ -85,7 +85,7 @@ SELECT count(*) FROM conditions;
 async fn psql_runs_the_tutorial_and_describes_what_is_there() {
     for shape in [Shape::Embedded, Shape::Processes] {
         let (cluster, session) = multinode(shape).await;
-        session.run("SET ROLE testuser").await;
+        session.run("GRANT CREATE ON SCHEMA public TO testuser; SET ROLE testuser").await;
         session.run("CREATE TABLE plain (id integer NOT NULL, name varchar(20) DEFAULT 'x', price numeric(10,2), tags text[])").await;
         session
             .run("CREATE VIEW hot AS SELECT device, count(*) AS n FROM conditions WHERE temp > 30 GROUP BY device")

@@ -13,7 +13,8 @@ fn recipe(mistake: &str, time: &str) -> String {
 async fn an_owner_undoes_each_mistake_also_under_the_next_leader() {
     let mut cluster = Cluster::start(Shape::Group).await;
     let session = cluster.connect().await;
-    session.run("CREATE ROLE app; GRANT USAGE ON FOREIGN SERVER dn1, dn2 TO app; SET ROLE app").await;
+    session.run("CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app").await;
+    session.run("GRANT USAGE ON FOREIGN SERVER dn1, dn2 TO app; SET ROLE app").await;
     let rows =
         "SELECT timestamptz '2025-01-06' + n * interval '1 day' AS time, 'room' || n % 3 AS room, n::float AS temp";
     session.run(&format!("CREATE TABLE readings AS {rows} FROM generate_series(1, 9) n")).await;

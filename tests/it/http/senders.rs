@@ -102,7 +102,7 @@ async fn a_role_has_a_bounded_number_of_clusters_and_cannot_silence_those_of_ano
     let session = &server.session;
     send(server.port, "/api/v1/write", "", &series("", "", 1)).is(204, "");
     session.run("CREATE ROLE agent LOGIN; CREATE ROLE rival LOGIN; CREATE ROLE stranger LOGIN").await;
-    session.run("GRANT INSERT ON prometheus TO agent, rival").await;
+    session.run("GRANT INSERT ON prometheus TO agent, rival; GRANT CREATE ON SCHEMA public TO stranger").await;
     server.write("agent", &[("x", "a", 2)]).is(503, "empty POST request");
     session.run("SET ROLE stranger; CREATE TABLE _prometheus_senders (); RESET ROLE").await;
     server.write("postgres", &[("x", "a", 2)]).is(503, "does not belong");

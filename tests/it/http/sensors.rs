@@ -146,6 +146,7 @@ async fn a_reader_sees_what_its_grants_and_policies_allow() {
 async fn a_strangers_table_adds_no_series_and_runs_no_code() {
     let (_cluster, session, port) = started().await;
     write(port, "disk_io time=1 1");
+    session.run("GRANT CREATE ON SCHEMA public TO PUBLIC").await;
     let planted =
         "CREATE ROLE viewer LOGIN; GRANT SELECT ON disk_io TO viewer; CREATE ROLE stranger LOGIN; SET ROLE stranger;
         CREATE TABLE disk (time timestamptz NOT NULL, io_time float8, free float8, _series text, _nanos smallint);

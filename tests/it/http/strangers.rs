@@ -1,11 +1,11 @@
-//! What a role without grants has put into `public` never runs through the product's own SQL, and gets no rows.
+//! What a role without grants has put into an open `public` never runs through the product's own SQL, and gets no rows.
 
 use super::prometheus::{send, series};
 use super::{Port, started};
 use crate::backups::backup::run;
 use crate::cluster::{Session, scratch_dir};
 
-const STRANGER: &str = "CREATE ROLE stranger LOGIN; SET ROLE stranger;
+const STRANGER: &str = "GRANT CREATE ON SCHEMA public TO PUBLIC; CREATE ROLE stranger LOGIN; SET ROLE stranger;
     CREATE FUNCTION trip() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'the stranger''s code ran'; END $$;
     CREATE SEQUENCE calls; RESET ROLE";
 const SAMPLES: &str =

@@ -17,7 +17,7 @@ async fn a_rule_runs_as_its_owner_and_strangers_learn_nothing_of_it() {
     let setup = "CREATE ROLE ann LOGIN; CREATE ROLE bob LOGIN; CREATE ROLE viewer LOGIN; CREATE ROLE team;
         CREATE TABLE secret (n int); CREATE TABLE shared (who text); INSERT INTO shared VALUES ('ann'), ('bob');
         ALTER TABLE shared ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON shared USING (who = current_user);
-        GRANT SELECT ON shared TO PUBLIC; GRANT SELECT ON prometheus TO ann, viewer";
+        GRANT SELECT ON shared TO PUBLIC; GRANT SELECT ON prometheus TO ann, viewer; GRANT CREATE ON SCHEMA public TO bob";
     admin.run(SAMPLES).await;
     admin.run(setup).await;
     admin.run(&sample("temp", "lab", "35")).await;

@@ -2,10 +2,12 @@
 
 mod access;
 mod clients;
+mod files;
 mod foreign_objects;
 mod front_ends;
 mod members;
 mod passwords;
+mod public;
 mod strangers;
 
 use crate::cluster::{Process, binary, scratch_dir, until_true};

@@ -198,10 +198,10 @@ impl<'a> Relation<'a> {
 }
 
 impl CatalogState {
-    /// A new cluster: databases `postgres`, `template0`, `template1` and the superuser `postgres`, who has no password.
+    /// What the log of every release starts from: three open databases, and the superuser `postgres`, who has no password.
     pub fn new(cluster: ClusterId) -> CatalogState {
         let database = |oid, name: &str, is_template, allow_connections, comment: &str| {
-            let plain = Database::new(oid, name, "postgres");
+            let plain = Database::new(oid, name, "postgres").with_open(true);
             Arc::new(Database { is_template, allow_connections, comment: Some(comment.to_owned()), ..plain })
         };
         let databases = [

@@ -8,12 +8,12 @@ use crate::removal::dependents;
 use crate::removal::drop::{self, Kind};
 use crate::{Context, database_options, sequence};
 use catalog::{
-    CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema, SettingScope, Tag,
+    CatalogChange, CatalogState, Database, FIRST_USER_OID, Object, Relation, Right, Rights, Schema, SettingScope, Tag,
+    temporary,
 };
 use definitions::SharedMap;
 use proto::{Error, Result, SqlState};
 use service::Notice;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use syntax::ast::{AlterObjectStmt, CreateSchemaStmt, DefElem, Ident, ObjectChange, VariableSetStmt};
 
@@ -41,8 +41,12 @@ pub async fn create(
     }
     let owner = wanted.owner.unwrap_or_else(|| session.current_user().to_owned());
     session.check_member_of(&owner).await?;
-    let extensions = from_template(session, &catalog, wanted.template.as_deref())?;
-    let database = Database { extensions, ..Database::new(session.new_oid(), &name, &owner) };
+    let template = template(&catalog, wanted.template.as_deref().unwrap_or("template1"))?;
+    let mut database = copy_of(session, template, &name, &owner);
+    // Nobody can change `template0`. If it is open, that is the default of an earlier release, and no choice to be inherited.
+    if catalog.database("template0")?.is_open() {
+        database = database.with_open(false);
+    }
     session.change(CatalogChange::CreateDatabase(database)).await?;
     for notice in wanted.notices {
         session.notice(notice);
@@ -50,30 +54,51 @@ pub async fn create(
     Ok("CREATE DATABASE")
 }
 
-/// The extensions of the template, which are all that can be copied.
-///
 /// # Errors
-/// `3D000`; `0A000` when a template is named that has more, or is an ordinary database.
-fn from_template(
-    session: &mut dyn Context,
-    catalog: &CatalogState,
-    named: Option<&str>,
-) -> Result<BTreeMap<String, Extension>> {
-    let name = named.unwrap_or("template1");
+/// `3D000`; `0A000` for an ordinary database, and for a template with objects that [`copy_of`] would leave out.
+fn template<'a>(catalog: &'a CatalogState, name: &str) -> Result<&'a Database> {
     let template = catalog.database(name).map_err(|_| {
         Error::new(SqlState::INVALID_CATALOG_NAME, format!("template database \"{name}\" does not exist"))
     })?;
-    let is_empty = template.schemas.iter().all(|(name, schema)| name == "public" && schema.relations.is_empty())
-        && catalog.functions(name).count() + catalog.user_types(name).count() + catalog.domains(name).count() == 0;
-    if template.is_template && is_empty {
-        return Ok(template.extensions.clone());
-    }
-    if named.is_some() {
+    if !template.is_template {
         return Err(Error::unsupported(format!("CREATE DATABASE with TEMPLATE {name}"))
             .hint("Create an empty database, and copy the other into it with pg_dump."));
     }
-    session.notice(Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, "the objects in \"template1\" are not copied"));
-    Ok(BTreeMap::new())
+    let is_permanent = |schema: &str| !temporary::is_temporary(schema);
+    let has_objects = template.schemas.iter().any(|(schema, own)| is_permanent(schema) && !own.relations.is_empty())
+        || catalog.functions(name).any(|function| is_permanent(&function.schema))
+        || catalog.user_types(name).count() + catalog.domains(name).count() > 0
+        || catalog.publications_with(Tag::Database(name)).count() + catalog.jobs_with(Tag::Database(name)).count() > 0;
+    if has_objects {
+        return Err(Error::unsupported(format!(
+            "copying the relations, routines, types, publications or jobs of {name}"
+        ))
+        .hint("Add TEMPLATE template0, and copy them with pg_dump. Or drop them from the template."));
+    }
+    Ok(template)
+}
+
+/// A database with the template's schemas, extensions and privileges. As in PostgreSQL, it gets neither the template's settings nor
+/// the privileges on the database itself.
+fn copy_of(session: &dyn Context, template: &Database, name: &str, owner: &str) -> Database {
+    let permanent = template.schemas.iter().filter(|(name, _)| !temporary::is_temporary(name));
+    let schemas = permanent.map(|(name, schema)| {
+        let oid = if schema.oid < FIRST_USER_OID { schema.oid } else { session.new_oid() };
+        (name.clone(), Schema { oid, ..schema.clone() })
+    });
+    let schemas = schemas.collect();
+    // The catalog notes only this oid as taken, so it must be the last one.
+    let mut database = Database {
+        schemas,
+        extensions: template.extensions.clone(),
+        default_grants: template.default_grants.clone(),
+        private_makers: template.private_makers.clone(),
+        private_type_makers: template.private_type_makers.clone(),
+        ..Database::new(session.new_oid(), name, owner)
+    };
+    let of_functions = template.rights.iter().flatten().filter(|(_, right)| *right == Right::LoadRules);
+    database.rights.get_or_insert_default().extend(of_functions.cloned());
+    database
 }
 
 pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Ident) -> Result<()> {

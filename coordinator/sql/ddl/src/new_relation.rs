@@ -2,14 +2,14 @@
 
 use crate::Context;
 use crate::errors::invalid_table;
-use catalog::temporary;
+use catalog::{CatalogState, temporary};
 use definitions::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 
 /// PostgreSQL's own limit.
 const COLUMNS_COUNT_MAX: usize = 1600;
 
-/// The schema that a table, a view or a sequence is created in.
+/// The schema that a view is created in.
 ///
 /// # Errors
 /// `42P16` for a temporary one in a schema that is not the session's own.
@@ -20,6 +20,23 @@ pub async fn schema_for(session: &mut dyn Context, named: Option<&str>, is_tempo
         None => session.temporary_schema().await,
         Some(_) => Err(invalid_table("cannot create temporary relation in non-temporary schema")),
     }
+}
+
+/// As [`schema_for`], for a table or a sequence. Some roles may create those where they may create nothing else.
+pub async fn schema_for_table(session: &mut dyn Context, named: Option<&str>, is_temporary: bool) -> Result<String> {
+    let catalog = session.catalog().await;
+    match only_for_tables(session, &catalog, named).filter(|_| !is_temporary) {
+        Some(schema) => Ok(schema),
+        None => schema_for(session, named, is_temporary).await,
+    }
+}
+
+/// The schema that the statement means, if the current role may create nothing but tables there.
+fn only_for_tables(session: &dyn Context, catalog: &CatalogState, named: Option<&str>) -> Option<String> {
+    let (role, database) = (session.current_user(), session.database());
+    let schemas = &catalog.database(database).ok()?.schemas;
+    let first = || session.caller().variables.search_path(role).into_iter().find(|name| schemas.contains_key(name));
+    named.map(str::to_owned).or_else(first).filter(|schema| catalog.creates_only_tables(role, database, schema))
 }
 
 /// One without columns.

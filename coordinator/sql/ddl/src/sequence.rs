@@ -5,7 +5,7 @@ use crate::caller::Name;
 use crate::errors::{invalid_value, no_relation, syntax_error, wrong_object};
 use crate::lookup::{column_of, owned};
 use crate::names::{checked_name, free_name};
-use crate::new_relation::schema_for;
+use crate::new_relation::schema_for_table;
 use crate::removal::dependents;
 use crate::type_names::bare_name;
 use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition};
@@ -227,7 +227,7 @@ pub async fn create(
     options: &SeqOptions,
 ) -> Result<&'static str> {
     session.check_writable("CREATE SEQUENCE")?;
-    let schema = schema_for(session, schema.as_deref(), is_temporary).await?;
+    let schema = schema_for_table(session, schema.as_deref(), is_temporary).await?;
     let name = checked_name(name.clone())?;
     let catalog = session.catalog().await;
     if if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {

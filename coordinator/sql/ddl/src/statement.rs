@@ -26,8 +26,12 @@ use syntax::ast::{AlterTableCmd, AlterTableStmt, DdlStmt, DropStmt, Ident, Objec
 /// As PostgreSQL.
 pub async fn run(session: &mut dyn Context, statement: &DdlStmt) -> Result<Outcome> {
     let altered = partition::Altered::by(session, statement).await?;
+    let before = session.catalog().await;
     let outcome = route(session, statement).await?;
     Box::pin(altered.spread(session)).await?;
+    // A statement may take several changes to build a table, so only its result is judged.
+    let after = session.catalog().await;
+    after.check_no_new_code(session.current_user(), session.database(), &before)?;
     Ok(outcome)
 }
 

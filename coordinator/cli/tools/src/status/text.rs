@@ -1,7 +1,7 @@
 //! A status as people read it: the verdict, the problems, and then the figures.
 
 use chrono::{DateTime, SecondsFormat};
-use cluster::status::{BusyChunk, ClusterStatus, Health, NodeReport, PolicyReport, Report, age, bytes};
+use cluster::status::{BusyChunk, ClusterStatus, Health, NodeReport, OpenDatabase, PolicyReport, Report, age, bytes};
 
 pub(super) fn of(report: &Report) -> String {
     let mut lines = vec![format!("Status: {}", word(report.health))];
@@ -10,7 +10,15 @@ pub(super) fn of(report: &Report) -> String {
         lines.extend((!problem.remedy.is_empty()).then(|| format!("    {}", problem.remedy)));
     }
     let parts = report.status.iter().flat_map(|status| {
-        [advice(status), members(status), nodes(status), slots(status), tier(status), summary(status)]
+        [
+            open_databases(status),
+            advice(status),
+            members(status),
+            nodes(status),
+            slots(status),
+            tier(status),
+            summary(status),
+        ]
     });
     for part in parts.filter(|part| !part.is_empty()) {
         lines.push(String::new());
@@ -18,6 +26,19 @@ pub(super) fn of(report: &Report) -> String {
     }
     // Users choose some of these names, and a terminal must not take one for a command.
     lines.iter().map(|line| line.replace(char::is_control, " ")).collect::<Vec<_>>().join("\n")
+}
+
+/// An administrator may have opened them on purpose, so they do not count against the cluster's health.
+fn open_databases(status: &ClusterStatus) -> Vec<String> {
+    let lines = |OpenDatabase { database, statement }: &OpenDatabase| {
+        [
+            format!(
+                "Database {database} is open: any role can create code in public that others run. To close it, run there:"
+            ),
+            format!("  {statement}"),
+        ]
+    };
+    status.open_databases.iter().flat_map(lines).collect()
 }
 
 /// A small workload needs no more than one node, so this does not count against the cluster's health.

@@ -12,9 +12,10 @@ impl CatalogState {
     ///
     /// # Errors
     /// `42710` for a type with the name of a relation, and `42501` for a definition that freezes the row type of a table whose
-    /// owner does not trust the role.
+    /// owner does not trust the role, or for a name that the role may not give.
     pub fn check_interference(&self, role: &str, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
+        self.check_naming(role, change)?;
         match change {
             C::CreateEnum(def) | C::AlterEnum(def) => {
                 let has_name = self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some();

@@ -1,5 +1,6 @@
 //! What a role may do, and how that is granted and revoked.
 
+mod creation;
 mod grants;
 mod interference;
 mod later_rights;

@@ -1,6 +1,6 @@
 //! Whose relations the server may pick by name on behalf of a role, as it does for agents and for PromQL.
 //!
-//! Everybody may create in `public`, so a name proves nothing. Whoever owns a table gets the rows that are written to it, and
+//! Many roles may create in `public`, so a name proves nothing. Whoever owns a table gets the rows that are written to it, and
 //! its triggers, defaults and checks run as the writer. A statement that names the relation itself is not checked.
 
 use crate::{CatalogState, Part, Relation, Tag, expressions, predefined};
@@ -143,17 +143,20 @@ impl CatalogState {
 
     /// Whether one of the parts that `counts` could use the role's rights. Row policies do not apply to superusers.
     fn has_code(&self, role: &str, table: &TableDef, counts: impl Fn(Part) -> bool) -> bool {
-        let applies = |part: Part| match part {
-            Part::Policy(_) => !self.is_superuser(role),
-            Part::Check(oid) => table.checks.iter().any(|check| check.oid == oid && check.series_key().is_none()),
-            _ => true,
-        };
+        let applies = |part: Part| !matches!(part, Part::Policy(_)) || !self.is_superuser(role);
         let mut all = expressions(table).into_iter();
-        all.any(|(part, stored)| counts(part) && applies(part) && self.is_code(stored, &table.owner))
+        all.any(|(part, stored)| counts(part) && applies(part) && self.is_code_of(table, part, stored))
+    }
+
+    /// Whether an expression of this part of the table could use the rights of the role that runs it.
+    pub(super) fn is_code_of(&self, table: &TableDef, part: Part, stored: &Stored) -> bool {
+        let is_series_key =
+            table.checks.iter().any(|check| part == Part::Check(check.oid) && check.series_key().is_some());
+        !is_series_key && self.is_code(stored, &table.owner)
     }
 
     /// The domains of columns, of their fields, and those that these are based on.
-    fn has_code_in_domains(&self, table: &TableDef) -> bool {
+    pub(super) fn has_code_in_domains(&self, table: &TableDef) -> bool {
         let mut seen =
             tree::Dependencies::of_types(table.columns.iter().map(|column| (&column.ty, column.domain.get()))).types;
         let mut waiting = seen.iter().filter_map(|oid| self.domain(*oid)).collect::<Vec<_>>();

@@ -10,6 +10,12 @@ impl CatalogState {
         database.map(Arc::make_mut).ok_or_else(|| errors::no_database(name))
     }
 
+    /// For a cluster that is being founded: only their owner may create in the schemas `public` of the first databases.
+    pub fn close_databases(&mut self) {
+        let closed = self.databases.values().map(|database| Database::clone(database).with_open(false));
+        self.databases = closed.map(|database| (database.name.clone(), Arc::new(database))).collect();
+    }
+
     pub(super) fn create_database(&mut self, database: &Database) -> Result<()> {
         if self.databases.contains_key(&database.name) {
             return Err(errors::exists(SqlState::DUPLICATE_DATABASE, "database", &database.name));

@@ -1,6 +1,6 @@
 //! Databases, with their schemas and extensions.
 
-use super::privileges::{DefaultGrant, Right, Rights, everybody};
+use super::privileges::{DefaultGrant, Grantee, Right, Rights, everybody};
 use super::roles::{DATABASE_OWNER, Settings};
 use crate::{Indexed, Tag};
 use definitions::{SharedMap, SharedSet};
@@ -77,6 +77,25 @@ impl Database {
         if of_types { &self.private_type_makers } else { &self.private_makers }
     }
 
+    /// Whether every role may create objects in the schema `public`.
+    pub fn is_open(&self) -> bool {
+        let is_for_all = |rights: &Rights| rights.contains(&(Grantee::Public, Right::Create));
+        self.schemas.get("public").is_some_and(|public| public.rights.as_ref().is_none_or(is_for_all))
+    }
+
+    /// The same database, in which every role may create objects in the schema `public`, or in which that is revoked.
+    pub fn with_open(mut self, is_open: bool) -> Database {
+        if let Some(public) = self.schemas.get_mut("public") {
+            let rights = public.rights.get_or_insert_with(|| everybody([Right::Usage]));
+            match is_open {
+                true => rights.insert((Grantee::Public, Right::Create)),
+                false => rights.remove(&(Grantee::Public, Right::Create)),
+            };
+        }
+        self.schemas.settle();
+        self
+    }
+
     /// The default privileges for what this role makes in the schema.
     pub(crate) fn defaults_of<'a>(&'a self, maker: &'a str, schema: &'a str) -> impl Iterator<Item = &'a DefaultGrant> {
         [None, Some(schema)].into_iter().flat_map(move |schema| {
@@ -90,15 +109,14 @@ impl Database {
         })
     }
 
-    /// With an empty schema `public`, whose oid is PostgreSQL's in every database.
+    /// With an empty schema `public`, whose oid is PostgreSQL's in every database. Only the database's owner may create in it.
     pub fn new(oid: u32, name: &str, owner: &str) -> Database {
         let public = Schema {
             oid: 2200,
             owner: DATABASE_OWNER.to_owned(),
             relations: SharedMap::new(),
             comment: Some("standard public schema".to_owned()),
-            // As before PostgreSQL 15.
-            rights: Some(everybody([Right::Usage, Right::Create])),
+            rights: Some(everybody([Right::Usage])),
         };
         Database {
             oid,

@@ -58,6 +58,25 @@ pub struct ClusterStatus {
     /// A restore of the whole cluster has begun, and is running or has failed.
     #[serde(default)]
     pub is_restoring: bool,
+    #[serde(default)]
+    pub open_databases: Vec<OpenDatabase>,
+}
+
+/// A database in which every role may create functions in `public`, which the statements of other roles may then call.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct OpenDatabase {
+    pub database: String,
+    /// It closes the schema.
+    pub statement: String,
+}
+
+impl OpenDatabase {
+    pub fn named(database: &str) -> OpenDatabase {
+        OpenDatabase {
+            database: database.to_owned(),
+            statement: "REVOKE CREATE ON SCHEMA public FROM PUBLIC;".to_owned(),
+        }
+    }
 }
 
 /// A chunk that takes most writes, although a space column would spread them over more nodes.

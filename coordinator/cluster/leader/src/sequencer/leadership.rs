@@ -35,8 +35,12 @@ impl Sequencer {
         connector: Arc<dyn NodeConnector>,
     ) -> Result<Arc<Sequencer>> {
         if machine.catalog.cluster() == ClusterId::NONE {
-            let record =
-                Record::Found { cluster: identity, version: proto::version::protocol(), reports_new_versions: true };
+            let record = Record::Found {
+                cluster: identity,
+                version: proto::version::protocol(),
+                reports_new_versions: true,
+                closes_public: true,
+            };
             log.sync(log.append(&record)?).await?;
             machine.apply(&record)?;
         }

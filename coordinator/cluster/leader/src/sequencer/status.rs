@@ -4,8 +4,8 @@ use crate::sequencer::Sequencer;
 use crate::sequencer::replicas::describe_chunks;
 use catalog::{CatalogState, NodeDef};
 use cluster::status::{
-    BusyChunk, ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, PausedJob, RulesReport,
-    TierReport,
+    BusyChunk, ClusterStatus, FailingJob, MemberReport, NodeReport, OldestTransaction, OpenDatabase, PausedJob,
+    RulesReport, TierReport,
 };
 use proto::tier::Tier;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +56,10 @@ impl Sequencer {
             tier: self.tier_report(&catalog),
             busy_chunk: self.busy_chunk(&catalog),
             is_restoring: catalog.is_restoring(),
+            open_databases: (catalog.databases())
+                .filter(|database| database.allow_connections && database.is_open())
+                .map(|database| OpenDatabase::named(&database.name))
+                .collect(),
         }
     }
 

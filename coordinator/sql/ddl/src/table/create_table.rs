@@ -11,7 +11,7 @@ use crate::errors::{invalid_table, syntax_error};
 use crate::hypertable::new_hypertable::NewHypertable;
 use crate::lookup::{check_exist, current};
 use crate::names::checked_name;
-use crate::new_relation::{check_columns, check_columns_count, id_at, new_table, schema_for};
+use crate::new_relation::{check_columns, check_columns_count, id_at, new_table, schema_for_table};
 use crate::type_names::column_type;
 use crate::{Context, partition, sequence};
 use catalog::{CatalogChange, CatalogState, SequenceDef, temporary};
@@ -32,7 +32,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
     }
     let (schema, name) = create.name.schema_and_name();
     let is_temporary = create.temporary || temporary::is_named(schema.as_deref());
-    let schema = schema_for(session, schema.as_deref(), is_temporary).await;
+    let schema = schema_for_table(session, schema.as_deref(), is_temporary).await;
     let schema = schema.map_err(|error| create.name.location().mark(error))?;
     if create.on_commit.is_some() && !is_temporary {
         return Err(invalid_table("ON COMMIT can only be used on temporary tables"));

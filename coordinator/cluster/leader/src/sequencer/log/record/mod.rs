@@ -26,6 +26,9 @@ pub enum Record {
         version: u32,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         reports_new_versions: bool,
+        /// Releases up to 0.5 let every role create in the schema `public`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        closes_public: bool,
     },
     /// This member of the coordinators' group has this data directory, and may vote with no other.
     Member { member: u64, incarnation: u64 },
@@ -172,9 +175,14 @@ impl Machine {
                 Ok(Some(Arc::new(catalog)))
             }
             Record::Hinted { commit, .. } => self.catalog_with(commit),
-            Record::Found { version, reports_new_versions, .. } if self.catalog.cluster() == ClusterId::NONE => {
+            Record::Found { version, reports_new_versions, closes_public, .. }
+                if self.catalog.cluster() == ClusterId::NONE =>
+            {
                 let mut catalog = CatalogState::clone(&self.catalog);
                 catalog.set_first_version(*version, *reports_new_versions)?;
+                if *closes_public {
+                    catalog.close_databases();
+                }
                 Ok(Some(Arc::new(catalog)))
             }
             _ => Ok(None),
