@@ -1,5 +1,5 @@
-//! A role without grants creates one object of each kind. None of them runs through the product's own SQL, or keeps an agent from
-//! writing. The agent is no superuser, because superusers have further guards.
+//! A role without grants creates one object of each kind in an open `public`. None of them runs through the product's own SQL, or
+//! keeps an agent from writing. The agent is no superuser, because superusers have further guards.
 
 use crate::backups::backup::run;
 use crate::cluster::{Cluster, Session, binary, connect, scratch_dir};
@@ -87,7 +87,7 @@ struct Scene {
 impl Scene {
     async fn new() -> Scene {
         let (cluster, admin, port) = started().await;
-        let roles = "CREATE ROLE stranger LOGIN; CREATE ROLE agent LOGIN IN ROLE pg_monitor;
+        let roles = "CREATE ROLE stranger LOGIN; CREATE ROLE agent LOGIN IN ROLE pg_monitor; GRANT CREATE ON SCHEMA public TO PUBLIC;
             GRANT USAGE ON FOREIGN SERVER dn1, dn2 TO agent; GRANT EXECUTE ON FUNCTION seriatim.load_rules(text, text) TO agent";
         admin.run(roles).await;
         let agent = connect(cluster.config("postgres").user("agent")).await.unwrap();
@@ -181,9 +181,48 @@ async fn flight_rules_and_jobs_are_not_affected() {
     scene.port.post(&format!("/api/v1/rules?{AS_AGENT}"), &[], "").is(200, "Answered");
     let job = scene.agent.value("SELECT add_retention_policy('climate', interval '1 day')").await;
     scene.agent.run(&format!("CALL run_job({job})")).await;
+    scene.agent.run("DELETE FROM climate").await;
+    let deletion = scene.agent.value("SELECT lsn FROM seriatim.commits('climate') WHERE removed = 1").await;
+    scene.agent.run(&format!("CALL seriatim.revert('climate', '{deletion}')")).await;
     scene.assert_no_calls().await;
 
     assert!(flight.rows(OVERLOADED, None).await.unwrap_err().message().contains("foreign code ran"));
+}
+
+/// It finds the extensions and their objects in the catalogs, so it also covers those that are added later.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn extensions_are_not_affected_and_their_objects_are_the_superusers() {
+    let scene = Scene::new().await;
+    let (admin, agent) = (&scene.admin, &scene.agent);
+    admin.run("GRANT CREATE ON DATABASE postgres TO agent").await;
+    let last = admin.value("CREATE SEQUENCE marker; SELECT 'marker'::regclass::oid").await;
+    for name in admin.lines("SELECT name FROM pg_available_extensions").await {
+        let creator = if name == "pg_cron" { admin } else { agent };
+        creator.run(&format!("CREATE EXTENSION IF NOT EXISTS \"{name}\" CASCADE")).await;
+    }
+    admin.run("SET seriatim.builtins_only = on").await;
+    let owners = format!(
+        "SELECT relowner::regrole::text FROM pg_class WHERE oid > {last} AND relnamespace = 2200
+         UNION SELECT proowner::regrole::text FROM pg_proc WHERE oid > {last} AND pronamespace = 2200"
+    );
+    assert_eq!(admin.lines(&owners).await, ["postgres"]);
+
+    let calls = [
+        ("addgeometrycolumn", "'climate', 'place', 4326, 'POINT', 2"),
+        ("find_srid", "'public', 'climate', 'place'"),
+        ("updategeometrysrid", "'climate', 'place', 3857"),
+        ("dropgeometrycolumn", "'climate', 'place'"),
+    ];
+    let routines = "SELECT DISTINCT proname FROM pg_proc JOIN pg_language l ON l.oid = prolang";
+    for name in admin.lines(&format!("{routines} WHERE pg_proc.oid > {last} AND lanname IN ('sql', 'plpgsql')")).await {
+        assert!(calls.iter().any(|(called, _)| *called == name), "add a call of {name}");
+    }
+    for (name, arguments) in calls {
+        agent.run(&format!("SELECT {name}({arguments}); TABLE geometry_columns; TABLE geography_columns")).await;
+    }
+    agent.run("DROP EXTENSION postgis").await;
+    scene.assert_no_calls().await;
+    assert_eq!(agent.code(OVERLOADED).await, "P0001");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -142,7 +142,12 @@ fn some_changes() -> Vec<CatalogChange> {
         C::CreateExtension {
             database: "metrics".to_owned(),
             name: "timescaledb".to_owned(),
-            extension: Extension { oid: 16_401, version: "2.13.1".to_owned(), schema: "public".to_owned() },
+            extension: Extension {
+                oid: 16_401,
+                version: "2.13.1".to_owned(),
+                schema: "public".to_owned(),
+                owner: None,
+            },
         },
         C::SetSetting {
             scope: SettingScope::RoleInDatabase { role: "alice".to_owned(), database: "metrics".to_owned() },

@@ -81,6 +81,9 @@ pub trait Context: Send + 'static {
     /// Runs another definition as a part of this one, with its locks.
     fn define<'a>(&'a mut self, statement: &'a syntax::ast::DdlStmt) -> BoxFuture<'a, Result<()>>;
 
+    /// Runs the script of an extension as a superuser. It finds no user's function, operator, cast or type unless it names one.
+    fn run_own_script<'a>(&'a mut self, script: &'a [Statement]) -> BoxFuture<'a, Result<()>>;
+
     /// Runs a query that is already bound.
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
 

@@ -6,6 +6,7 @@ use crate::lookup::{checked_owner, role_name, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
 use crate::removal::drop::{self, Kind};
+use crate::user_types::postgis;
 use crate::{Context, database_options, sequence};
 use catalog::{
     CatalogChange, CatalogState, Database, FIRST_USER_OID, Object, Relation, Right, Rights, Schema, SettingScope, Tag,
@@ -241,6 +242,10 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
             let now = session.catalog().await;
             // It may have gone with another one before it.
             let Some(found) = now.relation(&database, name, &relation.1) else { continue };
+            // The relations of an extension are a superuser's, and go with the extension below.
+            if postgis::is_member(&now, found) && !now.acts_as(session.current_user(), found.owner()) {
+                continue;
+            }
             match Kind::of(&now, found) {
                 Some(kind) => drop::relation(session, kind, &relation, true, true).await?,
                 None if matches!(found, Relation::Sequence(sequence) if sequence.is_identity) => {}

@@ -80,6 +80,7 @@ pub use rewrite::value_for;
 pub use routine::routines;
 pub use statement::run;
 pub use type_names::{base_type, declared_domain};
+pub use user_types::postgis::unconfined_functions;
 pub use user_types::range::{add_multirange, without_multirange};
 pub use view::finished;
 pub use view::imported::import_buckets;

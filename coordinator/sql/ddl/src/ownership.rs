@@ -5,6 +5,7 @@ use crate::context::done;
 use crate::errors::no_privilege;
 use crate::lookup::role_name;
 use crate::removal::{dependents, drop};
+use crate::user_types::extension;
 use crate::{Context, database, publication, sequence};
 use catalog::{
     CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Publication,
@@ -48,7 +49,7 @@ async fn reassign(session: &mut dyn Context, role: &str, to: &str) -> Result<()>
     for change in changes {
         session.change(change).await?;
     }
-    Ok(())
+    extension::reassign(session, role, to).await
 }
 
 fn publications_of(catalog: &CatalogState, database: &str, role: &str) -> Vec<Publication> {
@@ -130,6 +131,7 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
     for change in changes {
         session.change(change).await?;
     }
+    extension::drop_owned(session, role, cascade).await?;
     for name in schemas {
         database::drop_schema(session, &name, true, cascade).await?;
     }

@@ -27,12 +27,13 @@ pub const AVAILABLE: &[(&str, &str, &str)] = &[
 ];
 
 /// The ordinary relations and functions that `postgis` creates in its schema. Dumps leave them to CREATE EXTENSION.
-pub(crate) const POSTGIS_OBJECTS: [&str; 6] = [
+pub(crate) const POSTGIS_OBJECTS: [&str; 7] = [
     SPATIAL_REF_SYS,
     "geometry_columns",
     "geography_columns",
     "addgeometrycolumn",
     "dropgeometrycolumn",
+    "find_srid",
     "updategeometrysrid",
 ];
 pub(crate) const SPATIAL_REF_SYS: &str = "spatial_ref_sys";

@@ -59,6 +59,7 @@ impl CatalogState {
         for database in self.databases.values() {
             let schemas = database.schemas.with(Tag::Role(name)).filter(|(_, schema)| schema.owner == name);
             detail.extend(schemas.map(|(schema, _)| format!("owner of schema {schema}")));
+            detail.extend(database.extensions_of(name).map(|extension| format!("owner of extension {extension}")));
         }
         let nodes = self.nodes.values();
         detail.extend(nodes.filter(|node| node.owner == name).map(|node| format!("owner of server {}", node.name)));

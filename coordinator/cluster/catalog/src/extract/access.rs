@@ -82,6 +82,7 @@ impl Extraction<'_> {
                 changes.push(CatalogChange::CreateSchema { database: database.clone(), name, schema });
             }
             for (name, former) in extensions {
+                self.roles.extend(former.owner.clone());
                 let extension = crate::Extension { oid: self.new.oid(former.oid), ..former.clone() };
                 changes.push(CatalogChange::CreateExtension {
                     database: database.clone(),
@@ -107,6 +108,7 @@ impl Extraction<'_> {
         let mut database = Database { oid, name, schemas, is_template: false, ..former.clone() };
         database.extensions.values_mut().for_each(|extension| extension.oid = self.new.oid(extension.oid));
         self.note_roles(&former.owner, &former.rights);
+        self.roles.extend(former.extensions.values().filter_map(|extension| extension.owner.clone()));
         self.roles.extend(former.private_makers.iter().chain(&former.private_type_makers).cloned());
         for grant in former.default_grants.iter() {
             self.roles.extend(role_of(&grant.grantee).into_iter().chain([grant.maker.clone()]));

@@ -77,6 +77,11 @@ impl Database {
         if of_types { &self.private_type_makers } else { &self.private_makers }
     }
 
+    /// The names of the extensions that belong to the role.
+    pub fn extensions_of<'a>(&'a self, role: &'a str) -> impl Iterator<Item = &'a String> {
+        self.extensions.iter().filter(move |(_, own)| own.owner.as_deref() == Some(role)).map(|(name, _)| name)
+    }
+
     /// Whether every role may create objects in the schema `public`.
     pub fn is_open(&self) -> bool {
         let is_for_all = |rights: &Rights| rights.contains(&(Grantee::Public, Right::Create));
@@ -141,6 +146,9 @@ pub struct Extension {
     pub oid: u32,
     pub version: String,
     pub schema: String,
+    /// The role that has created it, and may move or drop it. Without one, only superusers may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ const SCHEMA: &str = "cron";
 
 /// A dump creates the schema before the extension. Its owner could let anybody schedule, so that must be a superuser.
 pub async fn install(session: &mut dyn Context) -> Result<()> {
-    check_superuser(session, "create").await?;
+    check_superuser(session).await?;
     let catalog = session.catalog().await;
     match catalog.database(session.database())?.schemas.get(SCHEMA) {
         Some(schema) if schema.relations.is_empty() && catalog.is_superuser(&schema.owner) => Ok(()),
@@ -29,7 +29,6 @@ pub async fn install(session: &mut dyn Context) -> Result<()> {
 
 /// The schema stays, because a dump with `--clean` drops it next.
 pub async fn remove(session: &mut dyn Context) -> Result<()> {
-    check_superuser(session, "drop").await?;
     let catalog = session.catalog().await;
     let jobs = catalog.jobs_with(Tag::Database(session.database())).filter(|job| job.cron().is_some());
     for id in jobs.map(|job| job.id).collect::<Vec<_>>() {
@@ -38,10 +37,10 @@ pub async fn remove(session: &mut dyn Context) -> Result<()> {
     Ok(())
 }
 
-async fn check_superuser(session: &mut dyn Context, verb: &str) -> Result<()> {
+async fn check_superuser(session: &mut dyn Context) -> Result<()> {
     if session.is_superuser().await {
         return Ok(());
     }
-    Err(no_privilege(format!("permission denied to {verb} extension \"{EXTENSION}\""))
-        .hint(format!("Must be superuser to {verb} this extension.")))
+    Err(no_privilege(format!("permission denied to create extension \"{EXTENSION}\""))
+        .hint("Must be superuser to create this extension."))
 }

@@ -1,4 +1,5 @@
-//! CREATE EXTENSION and DROP EXTENSION. All code of an extension is built in, so the catalog records only its name and its schema.
+//! CREATE EXTENSION and DROP EXTENSION. All code of an extension is built in, so the catalog records only its name, its schema and
+//! its owner. The objects that come with it belong to a superuser.
 
 use super::{cron, postgis};
 use crate::Context;
@@ -24,6 +25,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateExtensionStmt) -> 
     if name == cron::EXTENSION {
         cron::install(session).await?;
         return install(session, &name, "pg_catalog").await.map(|()| "CREATE EXTENSION");
+    }
+    if !catalog.may_in_database(session.current_user(), &database, Right::Create) {
+        return Err(no_privilege(format!("permission denied to create extension \"{name}\""))
+            .hint("Must have CREATE privilege on current database to create this extension."));
     }
     let schema = home(session, &catalog, create)?;
     if let Some(required) = Extension::named(&name).and_then(Extension::required).map(Extension::name)
@@ -72,25 +77,68 @@ fn home(session: &dyn Context, catalog: &CatalogState, create: &CreateExtensionS
 }
 
 async fn install(session: &mut dyn Context, name: &str, schema: &str) -> Result<()> {
+    let catalog = session.catalog().await;
+    let extension = catalog::Extension {
+        oid: session.new_oid(),
+        version: version_of(name)?.to_owned(),
+        schema: schema.to_owned(),
+        owner: recorded_owner(&catalog, session.current_user()),
+    };
+    put(session, name, extension).await
+}
+
+/// The previous release would not keep an owner, so until an upgrade is finalized all extensions are the superusers'.
+fn recorded_owner(catalog: &CatalogState, role: &str) -> Option<String> {
+    let is_kept = catalog.cluster_version() >= proto::version::WIRE.current;
+    (is_kept && !catalog.is_superuser(role)).then(|| role.to_owned())
+}
+
+async fn put(session: &mut dyn Context, name: &str, extension: catalog::Extension) -> Result<()> {
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
-    if let Some(extension) = Extension::named(name) {
-        check_right(session, &catalog, "create", name)?;
-        if let Some(ty) = catalog.taken_type_name(&database, schema, extension) {
-            return Err(duplicate_object(format!("type \"{ty}\" already exists")));
-        }
+    if let Some(ty) = Extension::named(name).and_then(|own| catalog.taken_type_name(&database, &extension.schema, own))
+    {
+        return Err(duplicate_object(format!("type \"{ty}\" already exists")));
     }
-    let extension =
-        catalog::Extension { oid: session.new_oid(), version: version_of(name)?.to_owned(), schema: schema.to_owned() };
     session.change(CatalogChange::CreateExtension { database, name: name.to_owned(), extension }).await
 }
 
-/// An [`Extension`] changes what names mean to all users of the database.
-fn check_right(session: &dyn Context, catalog: &CatalogState, verb: &str, name: &str) -> Result<()> {
-    if catalog.may_in_database(session.current_user(), session.database(), Right::Create) {
+async fn replace(session: &mut dyn Context, name: &str, extension: catalog::Extension) -> Result<()> {
+    let database = session.database().to_owned();
+    session.change(CatalogChange::DropExtension { database, name: name.to_owned() }).await?;
+    put(session, name, extension).await
+}
+
+fn check_owner(session: &dyn Context, catalog: &CatalogState, name: &str) -> Result<()> {
+    let (role, extensions) = (session.current_user(), &catalog.database(session.database())?.extensions);
+    let owner = extensions.get(name).and_then(|extension| extension.owner.as_deref());
+    if catalog.is_superuser(role) || owner.is_some_and(|owner| catalog.acts_as(role, owner)) {
         return Ok(());
     }
-    Err(no_privilege(format!("permission denied to {verb} extension \"{name}\""))
-        .hint(format!("Must have CREATE privilege on current database to {verb} this extension.")))
+    Err(no_privilege(format!("must be owner of extension {name}")))
+}
+
+/// For REASSIGN OWNED.
+pub async fn reassign(session: &mut dyn Context, role: &str, to: &str) -> Result<()> {
+    let catalog = session.catalog().await;
+    let database = catalog.database(session.database())?;
+    for name in database.extensions_of(role).cloned().collect::<Vec<_>>() {
+        let extension =
+            catalog::Extension { owner: recorded_owner(&catalog, to), ..database.extensions[&name].clone() };
+        replace(session, &name, extension).await?;
+    }
+    Ok(())
+}
+
+/// For DROP OWNED.
+pub async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
+    let catalog = session.catalog().await;
+    let mut names = catalog.database(session.database())?.extensions_of(role).cloned().collect::<Vec<_>>();
+    // Those that require another one go first.
+    names.sort_by_key(|name| Extension::named(name).and_then(Extension::required).is_none());
+    for name in names {
+        drop(session, name, true, cascade).await?;
+    }
+    Ok(())
 }
 
 pub async fn set_schema(session: &mut dyn Context, name: &str, schema: String) -> Result<()> {
@@ -98,7 +146,7 @@ pub async fn set_schema(session: &mut dyn Context, name: &str, schema: String) -
     let own = catalog.database(&database)?;
     let earlier =
         own.extensions.get(name).ok_or_else(|| undefined_object(format!("extension \"{name}\" does not exist")))?;
-    session.check_owner_of("extension", name, &own.owner).await?;
+    check_owner(session, &catalog, name)?;
     if earlier.schema == schema {
         return Ok(());
     }
@@ -110,8 +158,7 @@ pub async fn set_schema(session: &mut dyn Context, name: &str, schema: String) -
     if !is_system_schema(&schema) && !own.schemas.contains_key(&schema) {
         return Err(no_schema(&schema));
     }
-    session.change(CatalogChange::DropExtension { database, name: name.to_owned() }).await?;
-    install(session, name, &schema).await
+    replace(session, name, catalog::Extension { schema, ..earlier.clone() }).await
 }
 
 pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, cascade: bool) -> Result<()> {
@@ -121,6 +168,7 @@ pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, casc
         let missing = undefined_object(format!("extension \"{name}\" does not exist"));
         return skip_or(session, if_exists, missing);
     }
+    check_owner(session, &catalog, &name)?;
     if name == "timescaledb" && catalog.tables_with(Tag::Hypertables(&database)).count() > 0 {
         return Err(
             Error::unsupported("DROP EXTENSION while there are hypertables").hint("Drop the hypertables first.")
@@ -130,7 +178,6 @@ pub async fn drop(session: &mut dyn Context, name: String, if_exists: bool, casc
         cron::remove(session).await?;
     }
     if let Some(extension) = Extension::named(&name) {
-        check_right(session, &catalog, "drop", &name)?;
         return remove(session, extension, cascade).await;
     }
     session.change(CatalogChange::DropExtension { database, name }).await
@@ -149,7 +196,7 @@ pub async fn drop_within(session: &mut dyn Context, schema: &str, cascade: bool)
     Ok(())
 }
 
-/// CASCADE drops only the extensions that require it. An extension has no owner who could be trusted with other users' columns.
+/// CASCADE drops only the extensions that require it, because its owner cannot be trusted with other users' columns.
 async fn remove(session: &mut dyn Context, extension: Extension, cascade: bool) -> Result<()> {
     if extension == Extension::PostGis {
         postgis::remove(session).await?;

@@ -6,6 +6,6 @@ mod cron;
 pub mod domain;
 mod enum_label;
 pub mod extension;
-mod postgis;
+pub mod postgis;
 pub mod range;
 pub mod user_type;

@@ -1,4 +1,5 @@
 -- The objects of the extension postgis. The types geometry and geography have the oids 15156 and 15158.
+-- A superuser runs this script, so the schema's name must not appear in a string, which that name could end.
 
 CREATE TABLE @schema@.spatial_ref_sys (
     srid integer PRIMARY KEY, auth_name varchar(256), auth_srid integer, srtext varchar(2048), proj4text varchar(2048));
@@ -39,6 +40,21 @@ WHERE atttypid = 15158 AND relkind IN ('r', 'p', 'v', 'm') AND NOT pg_catalog.pg
     AND pg_catalog.has_table_privilege(c.oid, 'SELECT');
 
 GRANT SELECT ON @schema@.spatial_ref_sys, @schema@.geometry_columns, @schema@.geography_columns TO PUBLIC;
+
+CREATE FUNCTION @schema@.find_srid(schema_name varchar, table_name varchar, column_name varchar)
+    RETURNS integer STABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE
+    srid integer := (SELECT pg_catalog.postgis_typmod_srid(atttypmod)
+        FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_class c ON c.oid = attrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+        WHERE atttypid = 15156 AND relname = table_name::name AND attname = column_name::name AND schema_name::text IN ('', nspname::text)
+            AND NOT pg_catalog.pg_is_other_temp_schema(n.oid) AND pg_catalog.has_table_privilege(c.oid, 'SELECT')
+        LIMIT 1);
+BEGIN
+    IF srid IS NULL THEN
+        RAISE 'table "%" has no geometry column "%"', table_name, column_name;
+    END IF;
+    RETURN srid;
+END $$;
 
 -- Functions.
 -- Each is created for three ways to name a table. A column always gets modifiers instead of constraints.

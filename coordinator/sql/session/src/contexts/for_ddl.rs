@@ -172,6 +172,10 @@ impl Context for Session {
         })
     }
 
+    fn run_own_script<'a>(&'a mut self, script: &'a [Statement]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(super::own_script::run(self, script))
+    }
+
     fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>> {
         Box::pin(query::rows_of_bindable(self, query, &[]))
     }

@@ -2,4 +2,5 @@
 
 mod for_ddl;
 mod for_writes;
+mod own_script;
 mod table_rewrite;

@@ -52,6 +52,9 @@ impl SqlServer {
             changes.push(CatalogChange::SetMockSecret(secret));
         }
         cluster.change(changes).await?;
+        if let Err(error) = cluster.change(ddl::unconfined_functions(&cluster.catalog())).await {
+            tracing::warn!(%error, "functions of postgis can find users' operators until a coordinator leads anew");
+        }
         if let Err(error) = upgrade::bind_former_definitions(&self.shared, cluster).await {
             tracing::warn!(%error, "definitions of an earlier release stay unusable until a coordinator leads anew");
         }

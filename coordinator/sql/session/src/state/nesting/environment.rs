@@ -19,6 +19,7 @@ pub struct Caller {
     reading: Reading,
     was_definer: bool,
     may_commit: bool,
+    builtins_depth: Option<usize>,
 }
 
 /// The state of a session before it began to run another role's code.
@@ -58,6 +59,16 @@ impl Nesting {
         }
     }
 
+    /// Until [`Nesting::end_builtins_only`], which takes the result, statements find no user's function, operator, cast or type unless
+    /// they name one. The routines and triggers that they call keep their meaning.
+    pub fn begin_builtins_only(&mut self) -> Option<usize> {
+        self.builtins_depth.replace(self.depth)
+    }
+
+    pub fn end_builtins_only(&mut self, outer: Option<usize>) {
+        self.builtins_depth = outer;
+    }
+
     /// `action` completes "cannot …".
     ///
     /// # Errors
@@ -93,7 +104,12 @@ impl Nesting {
         }
         let may_commit = self.may_commit;
         self.may_commit &= def.is_procedure && !def.has_environment() && def.language != "sql";
-        Ok(Caller { settings, may_commit, reading, written: self.written.take(), was_definer })
+        let is_confined = def.settings.iter().any(|(name, _)| name == "seriatim.builtins_only");
+        let builtins_depth = match is_confined && txn.variables.settings().builtins_only {
+            true => self.begin_builtins_only(),
+            false => self.builtins_depth,
+        };
+        Ok(Caller { settings, may_commit, reading, written: self.written.take(), was_definer, builtins_depth })
     }
 
     /// # Errors
@@ -102,6 +118,7 @@ impl Nesting {
         self.ascend();
         (self.is_definer, self.may_commit) = (caller.was_definer, caller.may_commit);
         (self.written, self.reading) = (caller.written, caller.reading);
+        self.end_builtins_only(caller.builtins_depth);
         caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
             Some(value) => txn.variables.set(&name, &value),
             None => txn.variables.reset(&name),

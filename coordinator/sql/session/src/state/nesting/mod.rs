@@ -51,6 +51,8 @@ pub struct Nesting {
     pub passed: Option<(Arc<Variables>, Vec<ScalarValue>)>,
     /// How many routines are under way.
     depth: usize,
+    /// The `depth` at which statements find only built-in objects, whatever the session's setting is.
+    builtins_depth: Option<usize>,
     /// One of them runs as its owner.
     is_definer: bool,
     /// A job or a refresh of another role is running.
@@ -69,6 +71,7 @@ impl Nesting {
         self.parts = WithParts::default();
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
         (self.written, self.reading, self.may_commit) = (None, Reading::Latest, false);
+        self.builtins_depth = None;
         self.incomplete.clear();
         self.openings.clear();
         (self.writing_loops_count, self.triggers_depth, self.passed) = (0, 0, None);
@@ -88,6 +91,7 @@ impl Nesting {
     pub fn settings(&self, txn: &TransactionState) -> Settings {
         let mut settings = txn.settings();
         settings.builtins_only &= self.depth == 0;
+        settings.builtins_only |= self.builtins_depth == Some(self.depth);
         settings
     }
 
