@@ -153,6 +153,11 @@ async fn code_needs_more_trust_than_data() {
     line("agent", "g1 v=1").is(400, "does not trust");
     line("agent", "g2 v=1").is(400, "does not trust");
 
+    // A cluster of servers has this grant from the start.
+    session.run("GRANT USAGE ON FOREIGN SERVER dn1, dn2 TO PUBLIC").await;
+    line("agent", "g2 v=1").is(400, "does not trust");
+    session.run("REVOKE USAGE ON FOREIGN SERVER dn1, dn2 FROM PUBLIC").await;
+
     // Roles that keep their notes apart do not load a file twice, whichever of them comes first.
     session.run("CREATE TABLE readings (time timestamptz, temp float8); GRANT ALL ON readings TO PUBLIC").await;
     for (first, second) in [("app", "postgres"), ("postgres", "app")] {

@@ -15,13 +15,15 @@ const PUBLIC: &str = "public";
 impl CatalogState {
     /// Whether the role may create tables and sequences in the schema, but nothing else.
     pub fn creates_only_tables(&self, role: &str, database: &str, schema: &str) -> bool {
-        if schema != PUBLIC || self.may_in_schema(role, database, schema, Right::Create) {
-            return false;
-        }
+        let may = |right: Right| self.may_in_schema(role, database, schema, right);
+        schema == PUBLIC && !may(Right::Create) && may(Right::Usage) && self.was_granted_node(role)
+    }
+
+    /// Whether the role, or one that it inherits from, was granted a data node by name.
+    pub(super) fn was_granted_node(&self, role: &str) -> bool {
         let held = self.inherited(role);
         let is_held = |grantee: &Grantee| grantee.name().is_some_and(|name| held.contains(name));
         self.nodes().any(|node| node.usage.iter().any(is_held))
-            && self.may_in_schema(role, database, schema, Right::Usage)
     }
 
     /// `older` is the catalog before a statement of the role. Code that a table had then may stay.

@@ -136,7 +136,10 @@ impl CatalogState {
 
     /// Whether an administrator has given the role what it takes to create the tables of agents, or has made it an administrator.
     fn is_appointed(&self, role: &str, database: &str) -> bool {
-        self.nodes().any(|node| self.may_use_node(role, node))
+        // A cluster of servers grants its nodes to everybody. That proves nothing where everybody may create, too.
+        let is_closed = self.database(database).is_ok_and(|database| !database.is_open());
+        self.was_granted_node(role)
+            || (is_closed && self.nodes().any(|node| self.may_use_node(role, node)))
             || self.role(role).is_ok_and(|role| role.create_role)
             || self.database(database).is_ok_and(|database| self.acts_as(role, &database.owner))
     }
