@@ -9,6 +9,9 @@
 //! `http` what monitoring and the console ask · `manual` man pages · `demo` the tutorial before your eyes · `inspect` files at
 //! rest · `recover` one surviving server. The commands `sql`, `status`, `export`, `import`, `backup` and `restore` are in the crate `tools`.
 
+// The compiler follows the future of the lease loop down to the last write of a commit, to prove that it is `Send`.
+#![recursion_limit = "256"]
+
 mod alerts;
 mod allocator;
 mod arg_sources;
