@@ -42,8 +42,9 @@ def with_adbc(uri: str) -> None:
     with adbc.connect(uri, db_kwargs=login) as connection, connection.cursor() as cursor:
         cursor.execute(f"CREATE TABLE conditions ({COLUMNS})")
         cursor.execute("SELECT create_distributed_hypertable('conditions', 'time', 'device')")
-        # The driver leaves the transaction out of an ingest.
         connection.commit()
+        cursor.adbc_ingest("conditions", ROWS, mode="append")
+        connection.rollback()
         assert cursor.adbc_ingest("conditions", ROWS, mode="append") == ROWS.num_rows
         connection.commit()
         cursor.execute(QUERY)

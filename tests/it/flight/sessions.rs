@@ -1,11 +1,11 @@
 //! What belongs to one client's session: its transactions and its settings.
 
 use super::client::Client;
-use super::{address, start};
+use super::{address, numbers, start};
 use crate::cluster::{Polling, connect};
 use arrow::array::AsArray;
 use arrow_flight::Action;
-use arrow_flight::sql::CommandStatementQuery;
+use arrow_flight::sql::{CommandStatementIngest, CommandStatementQuery, TableDefinitionOptions};
 use bytes::Bytes;
 
 async fn text(client: &mut Client, sql: &str, transaction: Option<&Bytes>) -> String {
@@ -124,4 +124,28 @@ async fn choosing_a_database_keeps_the_role_and_the_transaction() {
     assert!(choose(&mut client, "other").await);
     let who = "SELECT current_user::text || ' ' || current_database()::text";
     assert_eq!(text(&mut client, who, None).await, "app other");
+}
+
+/// ADBC keeps a transaction open, and never names it in an ingest.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_ingest_joins_the_only_open_transaction() {
+    let (_cluster, mut client) = start().await;
+    let ingest = || CommandStatementIngest {
+        table: "t".to_owned(),
+        table_definition_options: Some(TableDefinitionOptions { if_not_exist: 1, if_exists: 2 }),
+        ..CommandStatementIngest::default()
+    };
+    client.put(ingest(), vec![numbers(0..2)]).await.unwrap();
+    client.update("ALTER TABLE t ADD PRIMARY KEY (id)", None).await.unwrap();
+    client.update("SET lock_timeout = '3s'", None).await.unwrap();
+    for (commits, rows_count) in [(false, 2), (true, 3)] {
+        let transaction = client.begin().await;
+        client.update("DELETE FROM t", Some(&transaction)).await.unwrap();
+        client.put(ingest(), vec![numbers(0..3)]).await.unwrap();
+        client.end(&transaction, commits).await.unwrap();
+        assert_eq!(client.number("SELECT count(*) FROM t").await, rows_count);
+    }
+    client.begin().await;
+    client.begin().await;
+    assert!(client.put(ingest(), vec![numbers(3..4)]).await.unwrap_err().message().ends_with("[25001]"));
 }

@@ -34,7 +34,11 @@ pub(super) async fn run(
         );
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
     }
-    let mut place = session.place(target.transaction.as_ref(), Author::Product).await?;
+    let transaction = match &target.transaction {
+        Some(named) => Some(named.clone()),
+        None => session.only_transaction()?,
+    };
+    let mut place = session.place(transaction.as_ref(), Author::Product).await?;
     let mut watch = place.worker().watch(&gone);
     match watch.guard(written(&mut place, &target, rows, key)).await {
         Ok(rows_count) => {
@@ -69,7 +73,7 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
     if let Some(key) = key {
         if sql_session.transaction_status() != TransactionStatus::Idle {
             let text = "an idempotency key is for an ingest with a transaction of its own";
-            return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text));
+            return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text).hint("Connect with autocommit."));
         }
         command(sql_session, &format!("SET {IDEMPOTENCY_KEY} = '{}'", key.replace('\'', "''"))).await?;
     }

@@ -278,6 +278,20 @@ impl Session {
         }
     }
 
+    /// The transaction of an ingest that names none. ADBC never does, although its user expects a rollback to undo the ingest.
+    ///
+    /// # Errors
+    /// `25001` if several are open.
+    pub(super) fn only_transaction(&self) -> Result<Option<Bytes>> {
+        let transactions = self.transactions.lock();
+        if transactions.len() > 1 {
+            let text = "the ingest names no transaction, and the session has several that are open";
+            let hint = "Name the transaction, or give each connection a login of its own.";
+            return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text).hint(hint));
+        }
+        Ok(transactions.keys().next().cloned())
+    }
+
     /// Where statements of this author can run.
     ///
     /// # Errors
