@@ -117,16 +117,18 @@ async fn a_large_request_can_be_repeated() {
 async fn retention_policies_with_a_trusted_schema_stay_apart() {
     let (_cluster, session, port) = started().await;
     session.run(r#"CREATE SCHEMA "k'W h"; CREATE ROLE guest LOGIN; CREATE SCHEMA autogen AUTHORIZATION guest"#).await;
+    session.run("CREATE SCHEMA guests AUTHORIZATION guest").await;
     port.post("/write?db=postgres", &[], "m,h=a v=2 1").is(204, "");
     port.post("/write?db=postgres&rp=k'W+h", &[], "m,h=a v=99 1").is(204, "");
     port.post("/api/v2/write?bucket=postgres/k'W+h", &[], "m,h=a w=98 1").is(204, "");
-    for (time, policy) in (2..).zip(["autogen", "absent", "pg_catalog", "pg_temp", "%00"]) {
-        port.post(&format!("/write?rp={policy}"), &[], format!("m,h=a v=1 {time}")).is(204, "");
+    port.post("/write?rp=autogen", &[], "m,h=a v=1 2").is(204, "");
+    for policy in ["absent", "guests", "pg_catalog", "pg_temp", "%00"] {
+        port.post(&format!("/write?rp={policy}"), &[], "m,h=a v=50 1").is(400, "retention policy not found");
     }
     port.post("/write?extra_label=site=b", &[], "m,h=a v=50 1").is(400, "extra_label");
     port.post("/api/v2/write?db=postgres&bucket=other", &[], "m,h=a v=50 1").is(400, "different databases");
     port.post("/api/v2/write?bucket=postgres/a&rp=b", &[], "m,h=a v=50 1").is(400, "different retention policies");
     port.post("/api/v1/query?query=m_v&extra_label=h=b", &[], "").is(400, "extra_label");
-    assert_eq!(session.value("SELECT count(*), max(v) FROM public.m").await, "6|2");
+    assert_eq!(session.value("SELECT count(*), max(v) FROM public.m").await, "2|2");
     assert_eq!(session.lines(r#"SELECT v, w FROM "k'W h".m"#).await, ["99|98"]);
 }

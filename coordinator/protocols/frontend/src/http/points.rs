@@ -11,10 +11,9 @@ use arrow::array::ArrayRef;
 use arrow_clients::incoming;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 pub use lineprotocol::{KEY, NANOS, SERIES, TIME};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use proto::{Clock, Error, Result, SqlState};
 use service::{KnownPoints, OutputColumn, Points};
-use std::collections::BTreeSet;
 use types::PgType;
 
 pub const SCHEMA: &str = "public";
@@ -36,8 +35,6 @@ pub struct WriteState {
     pub descriptions: RecentDescriptions,
     pub senders: RecentVerdicts,
     pub limits: SeriesLimits,
-    /// The databases and retention policies about which the log has a warning.
-    pub unknown_policies: Mutex<BTreeSet<(String, String)>>,
 }
 
 /// A request that writes points, and who has sent it.
