@@ -3,6 +3,7 @@
 
 mod composites;
 mod extended;
+mod labels;
 mod notifications;
 mod npgsql;
 mod portal_locks;

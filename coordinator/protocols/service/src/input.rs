@@ -214,6 +214,10 @@ impl SqlSession for Checked {
         self.0.sync()
     }
 
+    fn renew_types(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.0.renew_types()
+    }
+
     fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
         self.0.renewed_type(ty)
     }

@@ -146,6 +146,11 @@ pub trait SqlSession: Send {
     /// Finds the types of parameters and result. `param_types` are OIDs; 0, and those beyond its end, are to be inferred.
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>>;
 
+    /// Lets `renewed_type` know all that any server has committed by now. For `announce_pipelined`, it counts as a `prepare`.
+    fn renew_types(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The type with its present labels, if it is an enum or an array of one. They may change after a statement is prepared.
     fn renewed_type(&self, _ty: &PgType) -> Option<PgType> {
         None

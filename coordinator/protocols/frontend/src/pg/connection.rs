@@ -190,7 +190,7 @@ impl Connection {
         match message {
             Frontend::Query { sql } => self.simple_query(&sql).await.map(|()| Then::Ready),
             Frontend::Parse { name, sql, param_types } => self.parse(name, &sql, &param_types).await,
-            Frontend::Bind(bind) => self.bind(bind, memory),
+            Frontend::Bind(bind) => self.bind(bind, memory).await,
             Frontend::Describe(target) => self.describe(&target),
             Frontend::Execute { portal, rows_max } => self.execute_portal(portal, rows_max).await,
             Frontend::Close(target) => self.close(&target),

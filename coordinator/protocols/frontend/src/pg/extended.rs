@@ -141,8 +141,23 @@ impl Connection {
         })
     }
 
-    pub(super) fn bind(&mut self, bind: Bind, memory: Option<Reservation>) -> Result<Then, Failure> {
+    /// Parameters of users' types are read by their definitions, which another session may have changed since the Parse.
+    async fn renew_types(&mut self) -> Result<(), Failure> {
+        if self.inlet.is_pipelined {
+            self.sql_session.announce_pipelined();
+        }
+        (self.inlet.is_pipelined, self.inlet.has_renewed_types) = (true, true);
+        let mut interrupts = self.interrupts();
+        let renewed = interrupts.watch(&mut self.inlet, self.sql_session.renew_types()).await;
+        self.inlet.has_renewed_types &= matches!(renewed, Ok(Ok(())));
+        Ok(renewed??)
+    }
+
+    pub(super) async fn bind(&mut self, bind: Bind, memory: Option<Reservation>) -> Result<Then, Failure> {
         let prepared = self.statement(&bind.statement)?;
+        if !self.inlet.has_renewed_types && prepared.params.iter().any(|ty| ty.innermost().0.as_user_type().is_some()) {
+            Box::pin(self.renew_types()).await?;
+        }
         let params = proto::serving::run(|| self.params(&bind, &prepared))?;
         let columns_count = prepared.columns.as_ref().map_or(0, |columns| columns.len());
         let formats = match (&prepared.columns, Format::spread(&bind.result_formats, columns_count)?) {

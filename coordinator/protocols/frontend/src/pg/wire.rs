@@ -42,8 +42,10 @@ pub(super) struct Inlet {
     large: Option<Box<LargeMessage>>,
     /// `None` until the client has logged in. Its messages are small until then.
     pub(super) allowance: Option<Allowance>,
-    /// Whether nothing was read from the socket since the last Parse began.
+    /// Whether nothing was read from the socket since the last Parse began, or the last Bind that renewed types.
     pub(super) is_pipelined: bool,
+    /// Whether nothing was read from the socket since the session last renewed its types.
+    pub(super) has_renewed_types: bool,
     /// `None` if the system has refused access to the options of the socket.
     pub(super) tcp: Option<Tcp>,
 }
@@ -59,6 +61,7 @@ impl Inlet {
             large: None,
             allowance: None,
             is_pipelined: false,
+            has_renewed_types: false,
             tcp: None,
         }
     }
@@ -85,7 +88,7 @@ impl Inlet {
         match self.socket.read_buf(&mut room).await {
             Ok(0) | Err(_) => Err(End::Gone),
             Ok(_) => {
-                self.is_pipelined = false;
+                (self.is_pipelined, self.has_renewed_types) = (false, false);
                 Ok(())
             }
         }
@@ -154,7 +157,7 @@ impl Inlet {
     async fn large_frame(&mut self) -> Result<Frame, End> {
         let large = self.large.as_mut().expect("a large message has begun");
         let frame = large.receive(&mut self.socket, &mut self.input).await?;
-        (self.large, self.is_pipelined) = (None, false);
+        (self.large, self.is_pipelined, self.has_renewed_types) = (None, false, false);
         Ok(frame)
     }
 

@@ -76,6 +76,21 @@ impl SqlSession for Session {
         })
     }
 
+    fn renew_types(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            // The batch asks the leader when it runs, and finds out then if the lease has ended.
+            if !self.protocol.batch.is_empty() {
+                let _ = self.txn.cluster.sync().await;
+                return Ok(());
+            }
+            self.txn.block.check_usable()?;
+            self.txn.catch_up(&self.client, &mut self.writes).await?;
+            self.txn.refresh().await?;
+            self.txn.failover.freshness = Freshness::Prepared;
+            Ok(())
+        })
+    }
+
     fn renewed_type(&self, ty: &PgType) -> Option<PgType> {
         prepared::renewed_type(&self.txn, ty)
     }
