@@ -5,6 +5,9 @@
 //! record, then its private segments, the rows that are still in memory, and its removals as bitmaps. That is bounded by its
 //! share of memory, whatever its size.
 //!
+//! Rows that it has removed again are kept, because logical replication sends them. Rows that it has rolled back must never be
+//! sent, so a private segment that has any is written again without them.
+//!
 //! The log always has some record of an unlogged transaction, so that a restarted node knows that it has lost it.
 
 use super::Core;
@@ -17,6 +20,7 @@ use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ReplicaId, SubTxn, TxnId, WriteKind};
 use segment::address::Part;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use wal::Lsn;
 
@@ -35,12 +39,22 @@ pub(super) enum Logging {
     Relogging,
 }
 
-/// The net changes of a transaction in one chunk.
+/// The changes of a transaction in one chunk.
 struct Changes {
     chunk: ReplicaId,
     segments: Vec<PrivateSegment>,
     rows: Vec<RemainingRows>,
+    /// Of all rows but `rows`.
     removed: RowSet,
+    /// The rows of `segments` that were rolled back.
+    discarded: RowSet,
+}
+
+/// The files of the private segments that were written again.
+#[derive(Default)]
+struct Replaced {
+    old: Vec<PathBuf>,
+    new: Vec<PathBuf>,
 }
 
 impl Core {
@@ -66,9 +80,15 @@ impl Core {
             segments: staged.segments().to_vec(),
             rows: staged.remaining(),
             removed: staged.removed_elsewhere(),
+            discarded: staged.discarded().clone(),
         });
-        let changes = changes.collect::<Vec<_>>();
-        let logged = MutexGuard::unlocked(state, || self.log_anew(txn, first, changes));
+        let (mut changes, mut replaced) = (changes.collect::<Vec<_>>(), Replaced::default());
+        let logged = MutexGuard::unlocked(state, || {
+            changes.iter_mut().try_for_each(|changes| self.drop_discarded(txn, changes, &mut replaced))?;
+            self.log_anew(txn, first, changes)
+        });
+        let unused = if logged.is_ok() && state.txns.get(&txn).is_some() { replaced.old } else { replaced.new };
+        unused.iter().for_each(|path| state.garbage.add(path));
         let State { txns, bytes, .. } = &mut **state;
         let entry = txns.get_mut(&txn).ok_or(StorageError::TxnLost(txn))?;
         entry.staging -= 1;
@@ -77,6 +97,28 @@ impl Core {
         *bytes -= entry.bytes;
         entry.recount();
         *bytes += entry.bytes;
+        Ok(())
+    }
+
+    /// Replaces each private segment that has discarded rows by one without them.
+    fn drop_discarded(&self, txn: TxnId, changes: &mut Changes, replaced: &mut Replaced) -> Result<()> {
+        for private in std::mem::take(&mut changes.segments) {
+            let Some(discarded) = changes.discarded.get(&private.part()) else {
+                changes.segments.push(private);
+                continue;
+            };
+            replaced.old.push(private.segment.path().to_owned());
+            let removed = changes.removed.remove(&private.part()).unwrap_or_default();
+            let Some((copy, removed)) = self.copy_spilled(txn, changes.chunk, &private, discarded, &removed)? else {
+                continue;
+            };
+            replaced.new.push(copy.segment.path().to_owned());
+            if !removed.is_empty() {
+                changes.removed.insert(copy.part(), removed);
+            }
+            changes.segments.push(copy);
+        }
+        changes.segments.sort_by_key(PrivateSegment::part);
         Ok(())
     }
 
@@ -131,15 +173,18 @@ impl Changes {
             append(Kind::Segments(chunk, segments[segments.len() - 1].layout.as_ref().clone(), records))?;
         }
         self.segments.into_iter().for_each(|private| staged.add_segment(private));
-        for remaining in self.rows {
-            let (rows, layout) = (remaining.rows(), remaining.layout.as_ref().clone());
+        let mut removed = self.removed;
+        for block in self.rows {
+            let ((rows, own_removed), layout) = (block.with_removed(), block.layout.as_ref().clone());
             let body = proto::ipc::encode_body(&rows.plain()).map_err(|error| StorageError::BadWrite(error.message))?;
             let write = ChunkWrite::new(chunk, layout.clone(), WriteKind::Insert, body);
             let lsn = append(Kind::Stage(sub, vec![write]))?;
-            staged.add_write(StagedWrite { sub, chunk, layout, rows: Arc::clone(&rows) });
-            staged.set_logged(&rows, Part::batch(lsn, 0));
+            staged.add_write(StagedWrite { sub, chunk, layout, rows: Arc::clone(rows) });
+            staged.set_logged(rows, Part::batch(lsn, 0));
+            if !own_removed.is_empty() {
+                removed.insert(Part::batch(lsn, 0), own_removed);
+            }
         }
-        let mut removed = self.removed;
         while !removed.is_empty() {
             let (mut set, mut bytes) = (RowSet::new(), 0);
             while bytes < REMOVAL_RECORD_BYTES

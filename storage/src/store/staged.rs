@@ -10,6 +10,7 @@ use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};
 use crate::redo::{Removal, RowSet, unite};
 use arrow::array::BooleanArray;
 use proto::{ChunkLayout, CommitSeq, QueryId, SubTxn};
+use roaring::RoaringBitmap;
 use segment::address::Part;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -31,6 +32,8 @@ pub(super) struct StagedChunk {
     removals_bytes: usize,
     /// The union of `removals`.
     removed: Arc<RowSet>,
+    /// The rows of `segments` that were rolled back. They are among the `removed` ones.
+    discarded: RowSet,
     /// Nothing here belongs to a later subtransaction.
     sub_max: Option<SubTxn>,
     /// A scan has given out the addresses of the rows of earlier subtransactions.
@@ -56,9 +59,14 @@ pub(super) struct RemainingRows {
 }
 
 impl RemainingRows {
+    /// All rows of the block, and the positions of those that are removed.
+    pub(super) fn with_removed(&self) -> (&Arc<DeltaRows>, RoaringBitmap) {
+        (&self.all, self.removed.as_ref().map(|(block, set)| block.positions_of(set)).unwrap_or_default())
+    }
+
     /// Copies them if any is removed.
     pub(super) fn rows(&self) -> Arc<DeltaRows> {
-        let removed = self.removed.as_ref().map(|(block, set)| block.positions_of(set)).unwrap_or_default();
+        let (_, removed) = self.with_removed();
         if removed.is_empty() {
             return Arc::clone(&self.all);
         }
@@ -151,6 +159,7 @@ impl StagedChunk {
         for mut private in std::mem::take(&mut self.segments) {
             if is_split(&private, subs) {
                 let rows = RowSet::from([(private.part(), spilled[&private.part()].clone())]);
+                unite(self.discarded.entry(private.part()).or_default(), &spilled[&private.part()]);
                 // Under this number the removal is seen, and discarded, exactly when the segment is.
                 self.add_removal(StagedRemoval { sub: private.sub_min, removal: Arc::new(Removal::of_set(rows)) });
                 if subs.contains(&private.sub_max) {
@@ -248,6 +257,10 @@ impl StagedChunk {
 
     pub(super) fn removed(&self) -> &RowSet {
         &self.removed
+    }
+
+    pub(super) fn discarded(&self) -> &RowSet {
+        &self.discarded
     }
 
     /// What it removes, except of its own rows in memory.

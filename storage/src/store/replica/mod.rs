@@ -6,7 +6,7 @@
 //! `claims` turns addresses into identities and back, for open transactions · `export` and `import` move a range of commits,
 //! whose rows `gather` makes into segments, and whose `removals` wait until `install` lists it all · `scrub` checks files and sums
 //! rows up · `window` shows a range of commits to a query · `tier` moves the history to a slower place · `snapshot` exports
-//! the rows without their history, for another cluster.
+//! the rows without their history, for another cluster · `spilled` copies a private segment without its discarded rows.
 //!
 //! `wal::replication` has the formats. The coordinator decides which replicas exchange what.
 
@@ -21,6 +21,7 @@ mod removals;
 mod scrub;
 mod search;
 mod snapshot;
+mod spilled;
 mod tier;
 mod window;
 

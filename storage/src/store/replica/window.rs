@@ -26,6 +26,7 @@ struct WindowScan {
     seqs: RangeInclusive<CommitSeq>,
     /// The commit that counts as removing all rows that are left by then.
     dropped_by: Option<CommitSeq>,
+    with_transient: bool,
     projection: Projection,
     batch_rows: usize,
     tally: Arc<ScanTally>,
@@ -53,7 +54,8 @@ impl Store {
         }
         request.tally.chunk(request.chunk, !history.runs.is_empty());
         let (projection, tally) = (Projection::new(request.columns.clone()), Arc::clone(&request.tally));
-        let scan = WindowScan { seqs, dropped_by, projection, batch_rows: request.batch_rows, tally };
+        let (with_transient, batch_rows) = (window.with_transient, request.batch_rows);
+        let scan = WindowScan { seqs, dropped_by, with_transient, projection, batch_rows, tally };
         Ok(Box::new(history.runs.into_iter().flat_map(move |run| or_error(scan.changes_of(&run)))))
     }
 }
@@ -91,20 +93,25 @@ impl WindowScan {
 
     /// `removed` has the window's removals from the run, sorted by position.
     fn batches(&self, versions: &Versions, removed: &[(u32, CommitSeq)]) -> Vec<Result<RecordBatch>> {
-        let (mut additions, mut removals) = (Vec::new(), Vec::new());
+        let (mut additions, mut removals, mut transient) = (Vec::new(), Vec::new(), Vec::new());
         for (row, (added_by, position)) in (0..).zip(versions.seqs.iter().zip(&versions.positions)) {
             let found = removed.binary_search_by_key(position, |(position, _)| *position);
             let removed_by = found.ok().map(|at| removed[at].1).or(self.dropped_by);
             if added_by <= self.seqs.end() && removed_by != Some(*added_by) {
                 additions.extend(self.seqs.contains(added_by).then_some((row, *added_by)));
                 removals.extend(removed_by.map(|seq| (row, seq)));
+            } else if self.with_transient && self.seqs.contains(added_by) {
+                transient.push((row, *added_by));
             }
         }
-        let additions = additions.chunks(self.batch_rows).map(|rows| self.batch(versions, rows, true));
-        additions.chain(removals.chunks(self.batch_rows).map(|rows| self.batch(versions, rows, false))).collect()
+        let mut batches = Vec::new();
+        for (rows, are_added) in [(additions, Some(true)), (removals, Some(false)), (transient, None)] {
+            batches.extend(rows.chunks(self.batch_rows).map(|rows| self.batch(versions, rows, are_added)));
+        }
+        batches
     }
 
-    fn batch(&self, versions: &Versions, rows: &[(u32, CommitSeq)], are_added: bool) -> Result<RecordBatch> {
+    fn batch(&self, versions: &Versions, rows: &[(u32, CommitSeq)], are_added: Option<bool>) -> Result<RecordBatch> {
         let indices = UInt32Array::from_iter_values(rows.iter().map(|(row, _)| *row));
         let columns = self.projection.columns.iter().map(|column| -> Result<Option<ArrayRef>> {
             let values: ArrayRef = match (column.id, versions.ids.iter().position(|id| *id == column.id)) {

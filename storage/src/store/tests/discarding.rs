@@ -278,3 +278,32 @@ fn many_small_writes_stay_few_blocks_and_can_still_be_taken_back_one_by_one() {
     assert_eq!(seen_by(&store, 99), (0..51).collect::<Vec<_>>());
     check_memory(&store);
 }
+
+#[test]
+fn a_window_has_the_rows_that_a_commit_removed_again_but_none_that_it_rolled_back() {
+    let rows = |numbers: std::ops::Range<i64>| numbers.map(|number| row(number, "a", 1.0, number)).collect::<Vec<_>>();
+    let (vfs, store) = new_store();
+    store.stage(txn(1), SubTxn(0), vec![write(1, &rows(0..4))]).unwrap();
+    store.stage(txn(1), SubTxn(1), vec![write(1, &rows(4..8))]).unwrap();
+    spill(&store, 1).unwrap();
+    store.discard(txn(1), SubTxn(1)..SubTxn(2)).unwrap();
+    store.stage(txn(1), SubTxn(2), vec![write(1, &rows(8..10))]).unwrap();
+    let found = addressed(&store, ScanRequest { txn: Some(txn(1).into()), ..request(1, 0) }).unwrap();
+    let odd = found.iter().filter(|(row, _)| row.time % 2 == 1).map(|(_, at)| *at).collect::<Vec<_>>();
+    store.stage(txn(1), SubTxn(3), vec![removal(1, &odd)]).unwrap();
+    store.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).unwrap();
+
+    let check = |store: &Store| {
+        let window = proto::ScanWindow { with_transient: true, ..window_after(0) };
+        let batches = store.changes(&request(1, 1), &window).unwrap();
+        let mut found = batches.flat_map(|batch| rows_in(&batch.unwrap())).collect::<Vec<_>>();
+        found.sort();
+        assert_eq!(found, [rows(0..4), rows(8..10)].concat());
+        assert_eq!(read(store, 1, 1).unwrap(), [rows(0..1), rows(2..3), rows(8..9)].concat());
+    };
+    check(&store);
+    let store = after_crash(&vfs, store);
+    check(&store);
+    store.seal(ReplicaId(1)).unwrap();
+    check(&store);
+}
