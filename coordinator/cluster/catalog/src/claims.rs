@@ -343,6 +343,8 @@ impl Claims {
             | C::EndRestore
             | C::AddRestored(_)
             | C::MarkRewrite { .. }
+            | C::MarkActions { .. }
+            | C::MarkRevert { .. }
             | C::Assume(_) => {}
         }
     }

@@ -52,7 +52,8 @@ mod tests;
 
 pub use change::{
     Assumption, CatalogChange, ChunkMove, ColumnAlteration, CommentTarget, NodeAlteration, Part, PartitionChange,
-    PublicationChange, ReplicaChange, Restored, RoleAlteration, ServerChange, SettingScope, Subject, TierChange,
+    PublicationChange, Reading, ReplicaChange, Restored, RoleAlteration, ServerChange, SettingScope, Subject,
+    TierChange,
 };
 pub use chunk_restore::{AggregateRepair, ChunkRestore, RestoreStep};
 pub use claims::{Access, Claims};

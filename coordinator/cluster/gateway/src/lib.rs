@@ -31,6 +31,6 @@ pub use handle::{BackupDestination, Cluster, Succession};
 pub use locks::{Locks, RowName, RowTurn};
 pub use slots::{OwnedSlot, Window};
 pub use transaction::{
-    ChangeView, ExportedSnapshot, KeyUse, KeyedChange, ReplicaChoice, Savepoint, SequenceUser, StatementLinks,
+    Action, ChangeView, ExportedSnapshot, KeyUse, KeyedChange, ReplicaChoice, Savepoint, SequenceUser, StatementLinks,
     TableRows, Transaction, Watch, Watched, redefined,
 };

@@ -1,18 +1,19 @@
 //! From the sorted versions of a window to the messages of its commits.
 //!
-//! A commit is sent as its net effect: truncates, deletes, updates and then inserts. In that order, no change collides with a row that
-//! the same commit has removed. Two updates of a unique column can still collide, as in a swap. So if a commit has several of them
-//! in one table, each is sent as a delete and an insert.
+//! The order of a commit's statements is not known. It is sent as truncates, deletes, updates, the rows that it has inserted and
+//! deleted again, and then inserts. In that order, no change collides with a row that the same commit has removed. Updates can still
+//! collide in another unique column: with each other, as in a swap, or with a row that comes and goes. They are then sent as
+//! deletes and inserts.
 
 use crate::conversation::{Block, Conversation};
 use crate::plugin::{Action, Change, Plugin};
 use crate::records::{Records, record};
-use crate::versions::{Layout, Version};
+use crate::versions::{Kind, Layout, Version};
 use bytes::{Buf, BufMut};
 use gateway::{OwnedSlot, Window};
 use proto::{CommitSeq, Lsn, Result, TableId};
 use resources::Spool;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The last description of each table that the client has got.
 pub type Described = BTreeMap<TableId, Vec<Vec<u8>>>;
@@ -46,13 +47,14 @@ pub async fn send(changes: &Changes, to: Destination<'_>) -> Result<()> {
         block: to.conversation.block(),
         is_described: vec![false; changes.layouts.len()],
         updates: Records::new(&changes.versions),
+        transient: Records::new(&changes.versions),
         inserts: Records::new(&changes.versions),
-        collisions: Collisions::None,
+        unique_updates: BTreeMap::new(),
+        with_transient: BTreeSet::new(),
         to,
     };
     writer.truncate();
-    // A removed version waits here for the next record, which may be its successor.
-    let (mut batches, mut removed) = (changes.versions.batches(), None::<(Vec<u8>, Vec<u8>)>);
+    let (mut batches, mut history) = (changes.versions.batches(), RowHistory::default());
     while let Some(batch) = batches.next().await? {
         for row in 0..batch.num_rows() {
             if writer.block.is_full() {
@@ -60,13 +62,8 @@ pub async fn send(changes: &Changes, to: Destination<'_>) -> Result<()> {
             }
             let (key, value) = record(&batch, row);
             let version = Version::of(key, value);
-            if let Some((key, value)) = removed.take() {
-                let old = Version::of(&key, &value);
-                if version.is_added && old.row == version.row && changes.layouts[old.table].has_key {
-                    writer.update(&old, &version)?;
-                    continue;
-                }
-                writer.unpaired(&old)?;
+            if history.row().is_some_and(|row| row != version.row) {
+                writer.end_row(&std::mem::take(&mut history))?;
             }
             if version.commit != writer.commit {
                 assert!(
@@ -76,16 +73,14 @@ pub async fn send(changes: &Changes, to: Destination<'_>) -> Result<()> {
                 writer.end_commit().await?;
                 writer.commit = version.commit;
             }
-            match version.is_added {
-                true => writer.unpaired(&version)?,
-                false => removed = Some((key.to_vec(), value.to_vec())),
+            let pairs = changes.has_removals && changes.layouts[version.table].pairs(version.commit);
+            if !pairs || !history.keep(version.kind, key, value) {
+                writer.unpaired(&version)?;
             }
         }
         tokio::task::yield_now().await;
     }
-    if let Some((key, value)) = removed {
-        writer.unpaired(&Version::of(&key, &value))?;
-    }
+    writer.end_row(&history)?;
     writer.end_commit().await?;
     writer.flush().await
 }
@@ -98,17 +93,88 @@ struct Writer<'a, 'b> {
     changes_count: u64,
     block: Block,
     is_described: Vec<bool>,
-    /// The messages that wait for the end of the commit, each with its table as the key.
+    /// The updates that wait for the end of the commit, as [`Update`] has them.
     updates: Records,
+    /// The messages that wait for the end of the commit, each with its table as the key.
+    transient: Records,
     inserts: Records,
-    collisions: Collisions,
+    /// How many updates of each table have changed another unique column.
+    unique_updates: BTreeMap<usize, u64>,
+    /// The tables whose rows in `transient` have other unique columns.
+    with_transient: BTreeSet<usize>,
 }
 
-/// The commit's updates of unique columns, in the last table that had any.
-enum Collisions {
-    None,
-    One { table: usize, old: Vec<u8>, new: Vec<u8> },
-    Several { table: usize },
+/// The key and the value of a version's record.
+type Record = (Vec<u8>, Vec<u8>);
+
+/// The versions of one commit that have the same key.
+#[derive(Default)]
+struct RowHistory {
+    old: Option<Record>,
+    new: Option<Record>,
+    /// One of those that the row has passed through.
+    between: Option<Record>,
+    between_count: u64,
+}
+
+impl RowHistory {
+    fn row(&self) -> Option<&[u8]> {
+        version_of(&self.old).or_else(|| version_of(&self.new)).map(|version| version.row)
+    }
+
+    /// `false` for a transient version of a row that exists neither before nor after the commit.
+    fn keep(&mut self, kind: Kind, key: &[u8], value: &[u8]) -> bool {
+        let place = match kind {
+            Kind::Removed => &mut self.old,
+            Kind::Added => &mut self.new,
+            Kind::Transient if self.old.is_none() && self.new.is_none() => return false,
+            Kind::Transient => {
+                self.between_count += 1;
+                self.between.get_or_insert_with(|| (key.to_vec(), value.to_vec()));
+                return true;
+            }
+        };
+        // The commit may have added the key to the table after it removed duplicates.
+        let is_first = place.is_none();
+        place.get_or_insert_with(|| (key.to_vec(), value.to_vec()));
+        is_first
+    }
+}
+
+fn version_of(record: &Option<Record>) -> Option<Version<'_>> {
+    record.as_ref().map(|(key, value)| Version::of(key, value))
+}
+
+/// What is sent for an update. A row that enters or leaves the row filter is inserted or deleted.
+fn change_between<'a>(old: &Version<'a>, new: &Version<'a>) -> Option<Change<'a>> {
+    match (old.is_published_for(Action::Update), new.is_published_for(Action::Update)) {
+        (true, true) => Some(Change::Update { old: old.old, new: new.new }),
+        (true, false) => Some(Change::Delete(old.old)),
+        (false, true) => Some(Change::Insert(new.new)),
+        (false, false) => None,
+    }
+}
+
+/// An update that may yet have to be sent as a delete and an insert.
+struct Update<'a> {
+    table: usize,
+    changes_unique: bool,
+    old: &'a [u8],
+    new: &'a [u8],
+}
+
+impl<'a> Update<'a> {
+    fn push(&self, queue: &mut Records) -> Result<()> {
+        queue.push(
+            &[&(self.table as u32).to_be_bytes()[..], &[u8::from(self.changes_unique)], self.old].concat(),
+            self.new,
+        )
+    }
+
+    fn of((mut key, new): (&'a [u8], &'a [u8])) -> Update<'a> {
+        let (table, changes_unique) = (key.get_u32() as usize, key.get_u8() == 1);
+        Update { table, changes_unique, old: key, new }
+    }
 }
 
 impl Writer<'_, '_> {
@@ -120,68 +186,123 @@ impl Writer<'_, '_> {
         }
     }
 
+    /// The order of several versions in between is not known, so they are left out.
+    fn end_row(&mut self, history: &RowHistory) -> Result<()> {
+        let between = version_of(&history.between).filter(|_| history.between_count == 1);
+        match (version_of(&history.old), between, version_of(&history.new)) {
+            (Some(old), _, Some(new)) => self.update(&old, &new),
+            (Some(old), Some(last), None) if last.unique == old.unique => {
+                let delete = last.is_published_for(Action::Delete).then_some(Change::Delete(last.old));
+                for change in change_between(&old, &last).into_iter().chain(delete) {
+                    self.write_change(old.table, change);
+                }
+                Ok(())
+            }
+            (None, Some(first), Some(new)) if first.unique == new.unique => {
+                let insert = first.is_published_for(Action::Insert).then_some(Change::Insert(first.new));
+                insert
+                    .into_iter()
+                    .chain(change_between(&first, &new))
+                    .try_for_each(|change| self.add_last(new.table, change))
+            }
+            (Some(only), _, None) | (None, _, Some(only)) => self.unpaired(&only),
+            (None, _, None) => Ok(()),
+        }
+    }
+
     fn unpaired(&mut self, version: &Version<'_>) -> Result<()> {
-        let (action, change) = match version.is_added {
-            true => (Action::Insert, Change::Insert(version.tuple)),
-            false => (Action::Delete, Change::Delete(version.tuple)),
-        };
-        if version.is_published_for(action) { self.add(version.table, change) } else { Ok(()) }
+        let (table, insert, delete) = (version.table, Change::Insert(version.new), Change::Delete(version.old));
+        match version.kind {
+            Kind::Added if version.is_published_for(Action::Insert) => self.add_last(table, insert)?,
+            Kind::Removed if version.is_published_for(Action::Delete) => self.write_change(table, delete),
+            Kind::Added | Kind::Removed => {}
+            Kind::Transient => {
+                for (action, change) in [(Action::Insert, insert), (Action::Delete, delete)] {
+                    if version.is_published_for(action) {
+                        let message = self.message(table, change);
+                        self.transient.push(&(table as u32).to_be_bytes(), &message)?;
+                        self.with_transient.extend((!version.unique.is_empty()).then_some(table));
+                    }
+                }
+            }
+        }
+        Ok(())
     }
 
-    /// A row that enters or leaves the row filter is inserted or deleted.
     fn update(&mut self, old: &Version<'_>, new: &Version<'_>) -> Result<()> {
-        match (old.is_published_for(Action::Update), new.is_published_for(Action::Update)) {
-            (true, true) if old.unique != new.unique => self.update_unique(old.table, old.tuple, new.tuple),
-            (true, true) => self.add(old.table, Change::Update { old: old.tuple, new: new.tuple }),
-            (true, false) => self.add(old.table, Change::Delete(old.tuple)),
-            (false, true) => self.add(old.table, Change::Insert(new.tuple)),
-            (false, false) => Ok(()),
-        }
-    }
-
-    fn update_unique(&mut self, own: usize, old: &[u8], new: &[u8]) -> Result<()> {
-        match std::mem::replace(&mut self.collisions, Collisions::Several { table: own }) {
-            Collisions::Several { table } if table == own => {}
-            Collisions::One { table, old, new } if table == own => self.replace(table, &old, &new)?,
-            earlier => {
-                self.collisions = Collisions::One { table: own, old: old.to_vec(), new: new.to_vec() };
-                return self.settle(earlier);
+        let (table, changes_unique) = (old.table, old.unique != new.unique);
+        match change_between(old, new) {
+            Some(Change::Update { old, new }) => {
+                *self.unique_updates.entry(table).or_default() += u64::from(changes_unique);
+                Update { table, changes_unique, old, new }.push(&mut self.updates)?;
             }
+            Some(delete @ Change::Delete(_)) => self.write_change(table, delete),
+            Some(insert @ Change::Insert(_)) => self.add_last(table, insert)?,
+            None => {}
         }
-        self.replace(own, old, new)
+        Ok(())
     }
 
-    /// An update that has remained the only one of its kind stays an update.
-    fn settle(&mut self, collisions: Collisions) -> Result<()> {
-        let Collisions::One { table, old, new } = collisions else { return Ok(()) };
-        self.add(table, Change::Update { old: &old, new: &new })
+    fn may_collide(&self, update: &Update<'_>) -> bool {
+        self.with_transient.contains(&update.table) || (update.changes_unique && self.unique_updates[&update.table] > 1)
     }
 
-    fn replace(&mut self, table: usize, old: &[u8], new: &[u8]) -> Result<()> {
-        self.add(table, Change::Delete(old))?;
-        self.add(table, Change::Insert(new))
+    /// Adds a change that must follow all removals of the commit.
+    fn add_last(&mut self, table: usize, change: Change<'_>) -> Result<()> {
+        if !self.changes.has_removals {
+            self.write_change(table, change);
+            return Ok(());
+        }
+        let message = self.message(table, change);
+        self.inserts.push(&(table as u32).to_be_bytes(), &message)
     }
 
-    fn add(&mut self, table: usize, change: Change<'_>) -> Result<()> {
-        let (changes, plugin) = (self.changes, self.to.plugin);
-        let relation = &changes.layouts[table].relation;
-        let queue = match change {
-            Change::Update { .. } => &mut self.updates,
-            Change::Insert(_) if changes.has_removals => &mut self.inserts,
-            Change::Insert(_) | Change::Delete(_) => {
-                self.write(&[table], |out| plugin.change(relation, change, out));
-                return Ok(());
-            }
-        };
+    fn message(&self, table: usize, change: Change<'_>) -> Vec<u8> {
         let mut message = Vec::new();
-        plugin.change(relation, change, &mut message);
-        queue.push(&(table as u32).to_be_bytes(), &message)
+        self.to.plugin.change(&self.changes.layouts[table].relation, change, &mut message);
+        message
+    }
+
+    fn write_change(&mut self, table: usize, change: Change<'_>) {
+        let (changes, plugin) = (self.changes, self.to.plugin);
+        self.write(&[table], |out| plugin.change(&changes.layouts[table].relation, change, out));
+    }
+
+    /// Writes the deletes of the updates that may collide, and then the other updates.
+    async fn write_updates(&mut self) -> Result<()> {
+        let updates = self.updates.take()?;
+        let any_collides = !self.with_transient.is_empty() || self.unique_updates.values().any(|count| *count > 1);
+        for collides in [true, false] {
+            if collides && !any_collides {
+                continue;
+            }
+            let mut batches = updates.batches();
+            while let Some(batch) = batches.next().await? {
+                for row in 0..batch.num_rows() {
+                    let update = Update::of(record(&batch, row));
+                    let Update { table, old, new, .. } = update;
+                    match (collides, self.may_collide(&update)) {
+                        (true, true) => {
+                            self.write_change(table, Change::Delete(old));
+                            self.add_last(table, Change::Insert(new))?;
+                        }
+                        (false, false) => self.write_change(table, Change::Update { old, new }),
+                        _ => {}
+                    }
+                }
+                if self.block.is_full() {
+                    self.flush().await?;
+                }
+            }
+        }
+        self.unique_updates.clear();
+        self.with_transient.clear();
+        Ok(())
     }
 
     async fn end_commit(&mut self) -> Result<()> {
-        let collisions = std::mem::replace(&mut self.collisions, Collisions::None);
-        self.settle(collisions)?;
-        let queues = [self.updates.take()?, self.inserts.take()?];
+        self.write_updates().await?;
+        let queues = [self.transient.take()?, self.inserts.take()?];
         for queue in queues {
             let mut batches = queue.batches();
             while let Some(batch) = batches.next().await? {

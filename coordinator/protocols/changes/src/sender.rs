@@ -29,7 +29,7 @@ const QUEUE_LENGTH: usize = 2;
 /// What a sender needs of its session.
 pub trait Tables: Send {
     /// The row versions that the window has added or removed, in any order. Each has the table's columns, its commit sequence,
-    /// whether it was added, and the value of each filter.
+    /// whether it was added, and the value of each filter. That flag is NULL if one commit has added and removed the version.
     fn versions<'a>(
         &'a mut self,
         window: &'a Window,

@@ -4,8 +4,8 @@
 use crate::context::Session;
 use crate::event::Changes;
 use definitions::TableDef;
-use gateway::Transaction;
 use gateway::ingest::Addresses;
+use gateway::{Action, Transaction};
 use proto::Result;
 use resources::Spool;
 use service::RowStream;
@@ -57,6 +57,14 @@ impl ChangeBuffer {
     /// # Errors
     /// Of spooling and of the nodes.
     pub async fn push(&mut self, transaction: &mut Transaction, rows: &Changes) -> Result<()> {
+        let [inserts, updates, deletes] = rows.kinds();
+        let update = if updates && self.may_change_keys(rows) { Action::UpdateOfKey } else { Action::Update };
+        // Removals are staged first.
+        for (is_done, action) in [(deletes, Action::Delete), (updates, update), (inserts, Action::Insert)] {
+            if is_done {
+                transaction.note_action(self.table.id, action);
+            }
+        }
         rows.addresses.iter().try_for_each(|removed| self.removed.push(removed))?;
         rows.new.iter().try_for_each(|added| self.added.push(added))?;
         let may_add = self.effects.keeps_keys || !self.table.checks_keys();
@@ -70,6 +78,16 @@ impl ChangeBuffer {
             Box::pin(self.stage(transaction, added)).await?;
         }
         Ok(())
+    }
+
+    /// Whether an update may give a row other values in a unique key. Old values that were not read are NULL.
+    fn may_change_keys(&self, rows: &Changes) -> bool {
+        let is_of_key = |at: &usize| self.table.keys.iter().any(|key| key.reads(self.table.columns[*at].id));
+        let is_kept = |at: usize| match (&rows.old, &rows.new) {
+            (Some(old), Some(new)) => old.columns().get(at) == new.columns().get(at),
+            _ => false,
+        };
+        !self.effects.keeps_keys && !(0..self.table.columns.len()).filter(is_of_key).all(is_kept)
     }
 
     /// Stages the rest, and waits for the nodes as a statement must.
@@ -101,7 +119,7 @@ impl ChangeBuffer {
             if std::mem::take(&mut self.is_removing) {
                 transaction.flush().await?;
             }
-            transaction.write(&self.table, rows).await?;
+            transaction.write_successors(&self.table, rows).await?;
             next = added.next().await?;
         }
         Ok(())

@@ -141,6 +141,8 @@ pub struct Changes {
     pub(crate) new: Option<RecordBatch>,
     /// Further columns, which RETURNING may read.
     pub(crate) carried: Option<RecordBatch>,
+    /// If `writing` is `Merge`: whether the rows include inserts, updates and deletes.
+    pub(crate) merged: [bool; 3],
 }
 
 /// How far rows have come when the writer gets them.
@@ -155,7 +157,8 @@ pub enum Progress {
 
 impl Changes {
     pub(crate) fn of(writing: Writing) -> Changes {
-        Changes { writing, progress: Progress::Proposed, addresses: None, old: None, new: None, carried: None }
+        let (progress, merged) = (Progress::Proposed, [false; 3]);
+        Changes { writing, progress, addresses: None, old: None, new: None, carried: None, merged }
     }
 
     pub fn inserted(rows: RecordBatch, progress: Progress) -> Changes {
@@ -164,6 +167,14 @@ impl Changes {
 
     pub(crate) fn count(&self) -> usize {
         [&self.new, &self.old, &self.addresses].into_iter().flatten().next().map_or(0, RecordBatch::num_rows)
+    }
+
+    /// Whether it has inserts, updates and deletes.
+    pub(crate) fn kinds(&self) -> [bool; 3] {
+        match self.writing {
+            Writing::Merge => self.merged,
+            own => [Writing::Insert, Writing::Update, Writing::Delete].map(|kind| kind == own),
+        }
     }
 
     /// OLD and NEW. A row that moves has both, but one partition sees it as deleted and the other as inserted.
@@ -201,7 +212,8 @@ impl Changes {
 
     /// Sorts the new rows of both by their last carried column. The addresses are no longer beside their rows.
     pub(crate) fn interleaved(self, other: Changes) -> Result<Changes> {
-        let mut all = Changes { old: None, ..Changes::joined(Writing::Merge, &[self, other])? };
+        let merged = [0, 1, 2].map(|at| self.kinds()[at] || other.kinds()[at]);
+        let mut all = Changes { old: None, merged, ..Changes::joined(Writing::Merge, &[self, other])? };
         let (addresses, carried) = (all.addresses.take(), all.carried.as_ref().expect("the rows carry their order"));
         let order = sort_to_indices(carried.column(carried.num_columns() - 1), None, None).map_err(internal)?;
         Ok(Changes { addresses, ..all.chosen(&order)? })

@@ -455,4 +455,23 @@ pub enum CatalogChange {
         has_writes: bool,
     },
     Tier(TierChange),
+    /// Changes nothing. It tells streams of changes what this commit has done to the table, where the rows' keys would mislead them.
+    MarkActions {
+        table: TableId,
+        reading: Reading,
+    },
+    /// Changes nothing. This commit reverts what the one at that position has done to the table.
+    MarkRevert {
+        table: TableId,
+        position: proto::Lsn,
+    },
+}
+
+/// How a stream is to read the rows that a commit has added to a table and removed from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reading {
+    /// All of them count as updates, whatever their keys.
+    AllUpdates,
+    /// A removed and an added row are a delete and an insert, even if they have the same key.
+    NoUpdates,
 }

@@ -128,7 +128,8 @@ impl CatalogChange {
             self,
             C::RecordRuns { .. } | C::EndRun { .. } | C::SetCoverage { .. } | C::RenewRefreshPoint { .. }
         );
-        !(is_of_chunks || is_of_jobs || matches!(self, C::MoveSequence { .. } | C::Assume(_)))
+        let is_mark = matches!(self, C::MarkActions { .. } | C::MarkRevert { .. });
+        !(is_of_chunks || is_of_jobs || is_mark || matches!(self, C::MoveSequence { .. } | C::Assume(_)))
     }
 }
 

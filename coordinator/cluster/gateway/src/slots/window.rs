@@ -5,7 +5,7 @@
 //! the table out. So does a change of unique constraints, because a subscriber may still have the former ones for that commit.
 
 use crate::Transaction;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Reading};
 use cluster::slots::ChangedChunks;
 use definitions::ChunkDef;
 use proto::failpoint::Bug;
@@ -26,6 +26,8 @@ pub struct Window {
     pub chunks: BTreeMap<TableId, Vec<Arc<ChunkDef>>>,
     /// The followed tables, and the tables above them, that its first commit has truncated.
     pub truncated: Vec<(CommitSeq, TableId)>,
+    /// The commits whose changes of a table must not be judged by their keys.
+    pub readings: BTreeMap<(TableId, CommitSeq), Reading>,
     pub positions: Arc<Positions>,
     pub times: CommitTimes,
     /// The newest catalog when it was made.
@@ -40,6 +42,7 @@ pub(super) struct Span {
     former: Arc<CatalogState>,
     tables: BTreeSet<TableId>,
     truncated: Vec<(CommitSeq, TableId)>,
+    readings: BTreeMap<(TableId, CommitSeq), Reading>,
 }
 
 impl Span {
@@ -53,7 +56,7 @@ impl Span {
     ) -> Result<Span> {
         let mut current = followed(&catalog);
         let (former, tables) = (Arc::clone(&catalog), current.keys().copied().collect());
-        let mut span = Span { after, until, catalog, former, tables, truncated: Vec::new() };
+        let mut span = Span { after, until, catalog, former, tables, truncated: Vec::new(), readings: BTreeMap::new() };
         for (seq, changes) in commits {
             let mut next = CatalogState::clone(&span.catalog);
             next.replay(*seq, changes)?;
@@ -71,6 +74,11 @@ impl Span {
                 break;
             }
             span.catalog = Arc::new(next);
+            for change in changes.iter() {
+                if let CatalogChange::MarkActions { table, reading } = change {
+                    span.readings.insert((*table, *seq), *reading);
+                }
+            }
             if span.until == *seq {
                 break;
             }
@@ -138,7 +146,7 @@ impl Span {
         changed: ChangedChunks,
         positions: Arc<Positions>,
     ) -> Option<Window> {
-        let Span { after, until, catalog, former, tables, truncated } = self;
+        let Span { after, until, catalog, former, tables, truncated, readings } = self;
         let candidates: Vec<&Arc<ChunkDef>> = match &changed.written {
             _ if after == until => Vec::new(),
             Some(written) => written.iter().filter_map(|id| catalog.chunk_by_id(*id)).collect(),
@@ -152,7 +160,8 @@ impl Span {
             };
             chunks.entry(chunk.table).or_default().push(placed);
         }
-        Some(Window { after, until, catalog, former, chunks, truncated, positions, times: changed.times, today })
+        let times = changed.times;
+        Some(Window { after, until, catalog, former, chunks, truncated, readings, positions, times, today })
     }
 }
 

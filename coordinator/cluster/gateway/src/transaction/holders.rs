@@ -10,6 +10,7 @@
 //! - Locks and removals keep others away only while a holder is in sync. After a time without one, the transaction goes on only
 //!   if nobody has committed on that chunk.
 //! - A hand-over that fails reports `40001`, because the statement that runs into it is not at fault.
+//! - A hand-over passes on no row that the transaction has removed again. So it fails where a subscriber may be owed such a row.
 
 use super::journal::Noted;
 use super::state::Transaction;
@@ -149,7 +150,7 @@ impl Transaction {
             let lacking = self.lacking(held, listed);
             let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
             let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
-            if holders.is_empty() {
+            if holders.is_empty() || (!lacking.is_empty() && self.may_have_transient_rows(held.table)) {
                 return Err(replicas_changed());
             }
             placed.push(in_write_order(listed, holders));

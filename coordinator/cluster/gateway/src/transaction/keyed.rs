@@ -1,5 +1,6 @@
 //! A write of one row by its key. The primary replica finds and changes the row, and the others get what it has staged.
 
+use super::actions::Action;
 use super::migration::Effect;
 use super::state::Transaction;
 use crate::ingest::Blocks;
@@ -39,7 +40,7 @@ impl Transaction {
         let sub = self.staging.sub();
         self.follow_replicas().await?;
         // A hand-over has come after the statement fixed its own changes, so the primary may not show them.
-        if self.staging.sub() != sub {
+        if self.staging.sub() != sub || self.needs_actions(table) {
             return Ok(None);
         }
         let has_all_columns = self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column);
@@ -102,6 +103,7 @@ impl Transaction {
             self.set_holders(Arc::clone(chunk));
         }
         self.note_effect(chunk.table, Effect::Removal);
+        self.note_action(chunk.table, if *is_delete { Action::Delete } else { Action::Update });
         METRICS.rows_written.add(u64::from(!is_delete));
         match table.hypertable {
             Some(_) if *is_delete && Bug::RemovalsUnmarked.is_on() => {}

@@ -7,8 +7,10 @@
 //! `unchecked` has the rows that exclusion constraints have yet to admit, `cached_keys` and `key_locks` serve foreign keys, and
 //! `watch` follows the rows of cursors. `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots.
 //! `rewrites` marks the tables whose rows it has only written anew, and `migration` refuses what a subscriber could not follow.
+//! `actions` tells inserts, updates and deletes apart for publications.
 //! `free_keys` keeps SERIALIZABLE true of inserts that are rolled back.
 
+mod actions;
 mod assumptions;
 mod cached_keys;
 mod changes;
@@ -30,6 +32,7 @@ mod unchecked;
 mod watch;
 mod writes;
 
+pub use actions::Action;
 pub use changes::ChangeView;
 pub use choice::{ReplicaChoice, StatementLinks};
 pub use key_locks::KeyUse;

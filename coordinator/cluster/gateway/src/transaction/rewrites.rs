@@ -4,11 +4,12 @@
 //! other writes from them, so the mark says whether there are any, and a published table then refuses it. `migration` judges the
 //! writes that share a commit with other DDL.
 
+use super::actions::Actions;
 use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
 use definitions::continuous::RANGES_MAX;
-use proto::{ChunkId, Result, SubTxn, TableId};
+use proto::{ChunkId, Lsn, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each rewrite and write comes with the first sub-transaction that has made it.
@@ -24,6 +25,7 @@ pub(crate) struct Rewrites {
     /// The views of the aggregates whose refresh point the commit becomes.
     renewed: BTreeMap<TableId, SubTxn>,
     writes: BTreeMap<Write, SubTxn>,
+    pub(super) actions: Actions,
 }
 
 impl Rewrites {
@@ -34,12 +36,13 @@ impl Rewrites {
         self.rewritten.retain(|_, first| *first < sub);
         self.renewed.retain(|_, first| *first < sub);
         self.writes.retain(|_, first| *first < sub);
+        self.actions.rollback_to(sub);
     }
 }
 
 impl Transaction {
     pub(super) fn note_effect(&mut self, table: TableId, effect: Effect) {
-        if self.rewrites.running.contains(&table) {
+        if self.is_rewriting(table) {
             return;
         }
         let effect = if self.is_filling(table) { Effect::Fill } else { effect };
@@ -47,8 +50,21 @@ impl Transaction {
         self.rewrites.writes.entry(write).or_insert(self.staging.sub());
     }
 
+    pub(super) fn is_rewriting(&self, table: TableId) -> bool {
+        self.rewrites.running.contains(&table)
+    }
+
     pub(super) fn is_filling(&self, table: TableId) -> bool {
         self.rewrites.filling.is_some_and(|filled| self.view.is_within(table, filled))
+    }
+
+    /// The tables in which it has reverted the commit at this position.
+    pub fn reverted_tables(&self, position: Lsn) -> BTreeSet<TableId> {
+        let table_of = |change: &CatalogChange| match change {
+            CatalogChange::MarkRevert { table, position: own } if *own == position => Some(*table),
+            _ => None,
+        };
+        self.changes.iter().filter_map(table_of).collect()
     }
 
     /// Until this is set to `None`, what it writes to the table only fills a new column.
@@ -85,7 +101,8 @@ impl Transaction {
     /// # Errors
     /// 0A000 if a subscriber could not follow the commit.
     pub(super) fn mark_rewrites(&mut self) -> Result<()> {
-        let Rewrites { rewritten, renewed, writes, .. } = std::mem::take(&mut self.rewrites);
+        let Rewrites { rewritten, renewed, writes, actions, .. } = std::mem::take(&mut self.rewrites);
+        self.mark_actions(&actions, &writes)?;
         for view in renewed.into_keys() {
             let Some(aggregate) = self.view.aggregates().get(&view) else { continue };
             let stale = aggregate.spans_of(&self.change_view().own_times(&self.view, aggregate)).coarsened(RANGES_MAX);

@@ -4,6 +4,7 @@
 //! after the other, the primary first, so that two writers do not each win on one. Only `write_all` and the votes on the rows of a
 //! last statement ask in another order, and so they give way to whomever they meet.
 
+use super::actions::Action;
 use super::journal::Noted;
 use super::migration::Effect;
 use super::state::Transaction;
@@ -43,10 +44,25 @@ impl Transaction {
     /// # Errors
     /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
+        self.note_inserts(table, &batch, None);
+        self.write_successors(table, batch).await
+    }
+
+    fn note_inserts(&mut self, table: &TableDef, rows: &RecordBatch, overwrite: Option<&Overwrite>) {
+        if rows.num_rows() > 0 {
+            self.note_action(table.id, Action::Insert);
+            if overwrite.is_some() {
+                self.note_action(table.id, Action::Update);
+            }
+        }
+    }
+
+    /// As `write`, for rows that may be the new versions of removed ones.
+    pub async fn write_successors(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         let rows_count = batch.num_rows() as u64;
         let rows = [TableRows { table, rows: batch, overwrite: None }];
         if table.checks_keys() && rows_count <= AT_ONCE_ROWS_MAX && self.staging.may_ask_at_once() {
-            return Box::pin(self.write_all(&rows)).await.map(|()| rows_count);
+            return Box::pin(self.write_together(&rows)).await.map(|()| rows_count);
         }
         self.send_rows(&rows, table.checks_keys()).await.map(|()| rows_count)
     }
@@ -54,6 +70,7 @@ impl Transaction {
     /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
     pub fn can_upsert(&self, table: &TableDef) -> bool {
         self.watches.is_empty()
+            && !self.needs_actions(table)
             && self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column)
     }
 
@@ -62,6 +79,7 @@ impl Transaction {
     /// # Errors
     /// As `write` and `remove`. 23505 for a row that a node has not replaced.
     pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
+        self.note_inserts(table, &batch, Some(overwrite));
         let rows_count = batch.num_rows() as u64;
         self.send_rows(&[TableRows { table, rows: batch, overwrite: Some(overwrite) }], true).await.map(|()| rows_count)
     }
@@ -72,6 +90,11 @@ impl Transaction {
     /// # Errors
     /// As `upsert`. If the future is dropped, call `give_up_waiting`, and go back to a savepoint or abort.
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
+        tables.iter().for_each(|one| self.note_inserts(one.table, &one.rows, one.overwrite));
+        self.write_together(tables).await
+    }
+
+    async fn write_together(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, true) {
             for one in tables.chunks(1) {
                 self.send_and_check(one, one[0].table.checks_keys()).await?;

@@ -38,7 +38,7 @@ impl WindowReader {
     }
 
     /// The rows that were added or removed, in any order. Each has the table's columns, the sequence of its commit, whether it was
-    /// added, and the value of each condition.
+    /// added, and the value of each condition. A row that one commit has added and removed comes once, with NULL for that flag.
     ///
     /// # Errors
     /// Those of a query. `72000` comes out of the stream if a node no longer has all changes.
@@ -50,7 +50,8 @@ impl WindowReader {
         conditions: &[Stored],
     ) -> Result<RowStream> {
         let chunks = window.chunks.get(&table.id).into_iter().flatten().cloned().collect();
-        let own = vec![(CHANGES, Relation::window(table, chunks, ScanWindow::after(window.after), window.until))];
+        let scan = ScanWindow { with_transient: true, ..ScanWindow::after(window.after) };
+        let own = vec![(CHANGES, Relation::window(table, chunks, scan, window.until))];
         let query = Arc::new(ChangesQuery {
             table: Arc::clone(table),
             conditions: conditions.to_vec(),
