@@ -134,3 +134,105 @@ async fn settings_and_later_definitions_do_not_change_what_a_revert_means() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_commit_is_reverted_only_once() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2)").await;
+    session.run("DELETE FROM t").await;
+    let delete = undo_of_last(&session, "t").await;
+    session.run(&delete).await;
+    let revert = undo_of_last(&session, "t").await;
+    session.run("UPDATE t SET n = n * 10").await;
+    let update = undo_of_last(&session, "t").await;
+    assert_eq!(session.code(&delete).await, "55000");
+    for statement in [&update, &revert, &delete] {
+        session.run(statement).await;
+    }
+    assert_eq!(session.lines(ROWS).await, ["(1)", "(2)"]);
+
+    // The rows are put back by hand, and then changed.
+    session.run("DELETE FROM t").await;
+    let delete = undo_of_last(&session, "t").await;
+    session.run("INSERT INTO t VALUES (1), (2)").await;
+    session.run("UPDATE t SET n = n * 10").await;
+    assert_eq!(session.code(&delete).await, "55000");
+}
+
+/// The model is a stack of the commits that are in force. Each changes all rows, so only the last one can be reverted.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn of_random_commits_to_the_same_rows_only_the_last_in_force_can_be_reverted() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for seed in dice::seeds(1) {
+        let (dice, mut all, mut in_force) =
+            (Dice::new(seed), Vec::<String>::new(), Vec::<(String, Vec<String>)>::new());
+        session.run("DROP TABLE IF EXISTS t; CREATE TABLE t AS SELECT 0 AS n").await;
+        for step in 1..12 {
+            let before = session.lines(ROWS).await;
+            if all.is_empty() || dice.percent(35) {
+                session.run(&format!("UPDATE t SET n = {step}")).await;
+                all.push(undo_of_last(&session, "t").await);
+                in_force.push((all[all.len() - 1].clone(), before));
+                continue;
+            }
+            let undo = &all[all.len() - 1 - dice.below(all.len().min(3))];
+            let undone = in_force.pop_if(|(last, _)| *last == *undo);
+            assert_eq!(session.code(undo).await, if undone.is_some() { "" } else { "55000" }, "seed {seed}");
+            assert_eq!(session.lines(ROWS).await, undone.map_or(before, |(_, rows)| rows), "seed {seed}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_revert_brings_back_what_foreign_keys_took_along() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session
+        .run(
+            "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE goods (id int PRIMARY KEY);
+             CREATE TABLE orders (id int PRIMARY KEY, t int REFERENCES t ON DELETE CASCADE);
+             CREATE TABLE items (o int REFERENCES orders ON DELETE CASCADE, g int REFERENCES goods);
+             CREATE TABLE notes (t int REFERENCES t ON DELETE SET NULL); CREATE TABLE other (n int);
+             INSERT INTO t VALUES (1), (2); INSERT INTO goods VALUES (3); INSERT INTO orders VALUES (4, 1), (5, 2);
+             INSERT INTO items VALUES (4, 3); INSERT INTO notes VALUES (1); CREATE ROLE clerk;
+             GRANT SELECT ON ALL TABLES IN SCHEMA public TO clerk; ALTER TABLE t OWNER TO clerk",
+        )
+        .await;
+    let contents = "SELECT * FROM t ORDER BY 1; TABLE goods; SELECT * FROM orders ORDER BY 1; TABLE items; TABLE notes";
+    let before = session.lines(contents).await;
+    session.run("DELETE FROM t WHERE id = 1; DELETE FROM goods; INSERT INTO other VALUES (1)").await;
+    let (undo, of_orders) = (undo_of_last(&session, "t").await, undo_of_last(&session, "orders").await);
+    assert_eq!(session.code(&format!("SET LOCAL ROLE clerk; {undo}")).await, "42501");
+    session.run(&format!("{undo}; {of_orders}")).await;
+    assert_eq!(session.lines(contents).await, before);
+    assert_eq!(session.lines("TABLE other").await, ["1"]);
+    assert_eq!(session.code(&of_orders).await, "55000");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn half_a_move_and_a_new_column_are_not_reverted_and_a_short_list_says_so() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session
+        .run(
+            "CREATE TABLE t (n int, v int) PARTITION BY LIST (n); CREATE TABLE one PARTITION OF t FOR VALUES IN (1);
+             CREATE TABLE two PARTITION OF t FOR VALUES IN (2); INSERT INTO t VALUES (1, 0)",
+        )
+        .await;
+    session.run("UPDATE t SET n = 2").await;
+    for partition in ["one", "two"] {
+        assert_eq!(session.code(&undo_of_last(&session, partition).await).await, "55000");
+    }
+    session.run(&undo_of_last(&session, "t").await).await;
+    assert_eq!(session.lines(ROWS).await, ["(1,0)"]);
+
+    session.run("CREATE TABLE plain AS SELECT 1 AS n, 2 AS v").await;
+    session.run("ALTER TABLE plain ADD id uuid DEFAULT gen_random_uuid()").await;
+    assert_eq!(session.code(&undo_of_last(&session, "plain").await).await, "55000");
+    session.run("ALTER TABLE plain DROP v, ADD v int").await;
+    session.take_notices();
+    assert_eq!(session.number("SELECT count(*) FROM seriatim.commits('plain')").await, 0);
+    assert!(session.take_notices().iter().any(|notice| notice.message().contains("cannot be listed")));
+}

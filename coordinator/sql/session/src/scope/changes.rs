@@ -106,6 +106,11 @@ impl Present {
     }
 }
 
+/// Why `'-infinity'` does not reach back to the beginning of this period, if it does not.
+pub fn obstacle(table: &TableDef, period: &Period) -> Option<Error> {
+    Replay::of(table, period, Since::Time(i64::MIN), |_| Ok(())).err()
+}
+
 impl<'a> Replay<'a> {
     /// `check_access` is given each catalog in which the table may have rows. [`Since::Start`] begins after the last commit that
     /// would be refused.

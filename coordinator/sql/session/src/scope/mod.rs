@@ -5,7 +5,7 @@
 //! `pgcatalog`, `host` takes the calls of plans, with `commits` for positions and times, and `nodes` reaches the data nodes.
 //! PromQL finds its `measurements` while it runs. `policy_inputs` tells whether policies judge the past as they did then.
 
-mod changes;
+pub mod changes;
 mod chunks;
 pub mod commits;
 pub mod host;

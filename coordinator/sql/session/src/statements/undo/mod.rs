@@ -2,8 +2,8 @@
 //! as the caller. So a revert is an ordinary write, which constraints, aggregates and subscribers follow.
 //!
 //! Invariants
-//! - A revert undoes all that the commit did to the table's rows, or fails.
-//! - It overwrites no later change, and makes no foreign key change another row.
+//! - A revert undoes all that the commit did to the table's rows and to those that foreign keys link to them, or fails.
+//! - It overwrites no later change, makes no foreign key change another row, and happens once.
 
 mod queries;
 mod revert;
@@ -11,6 +11,8 @@ mod revert;
 pub use revert::revert;
 
 use crate::routines::statement::{self, Answer};
+use crate::scope::changes::obstacle;
+use crate::scope::commits::Since;
 use crate::scope::host::{answer_of, argument_rows};
 use crate::session::Session;
 use catalog::CatalogState;
@@ -18,6 +20,8 @@ use definitions::TableDef;
 use pgcatalog::Row;
 use proto::{Error, Result, SqlState, TableId};
 use semantics::host::{self, HostCall};
+use service::Notice;
+use std::sync::Arc;
 
 pub const COMMITS: &str = "seriatim.commits";
 /// Under other settings, different values can have the same text.
@@ -29,10 +33,24 @@ pub async fn commits(session: &mut Session, call: &HostCall) -> Result<host::Ans
     let (catalog, mut results) = (session.txn.catalog().await, Vec::new());
     for arguments in argument_rows(call)? {
         let id = TableId(arguments[0].as_int().unwrap_or_default() as u32);
-        let query = queries::commits(table_of(session, &catalog, id)?, arguments[1].as_str());
-        results.push(rows(session, &query).await?);
+        let (table, since) = (table_of(session, &catalog, id)?, arguments[1].as_str());
+        results.push(rows(session, &queries::commits(table, since)).await?);
+        if since == "-infinity" {
+            note_unlisted(session, table).await?;
+        }
     }
     answer_of(&results, &call.columns)
+}
+
+/// A list that a change of the table has cut short must not look complete.
+async fn note_unlisted(session: &mut Session, table: &TableDef) -> Result<()> {
+    let reader = Arc::clone(session.txn.handle().lock().await.snapshot());
+    if let Some(cause) = obstacle(table, &Since::Start.period(&session.txn.cluster, &reader)?) {
+        let notice = Notice::notice(format!("earlier commits of table \"{}\" cannot be listed", table.name));
+        let hint = "Read its earlier rows FOR SYSTEM_TIME AS OF.";
+        session.client.notice(&session.txn, notice.detail(cause.message).hint(hint));
+    }
+    Ok(())
 }
 
 fn table_of<'a>(session: &Session, catalog: &'a CatalogState, id: TableId) -> Result<&'a TableDef> {

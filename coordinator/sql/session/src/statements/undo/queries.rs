@@ -3,6 +3,7 @@
 
 use definitions::{ColumnDef, ColumnSource, ForeignKeyDef, TableDef};
 use proto::{ColumnId, Lsn};
+use std::collections::BTreeSet;
 use syntax::literal;
 use types::quote_ident;
 
@@ -43,16 +44,28 @@ impl<'a> Commit<'a> {
         format!("SELECT {COUNTS} FROM {} WHERE _lsn = '{}'", self.changes(), self.position)
     }
 
-    /// Gives the last of the later commits that have changed one of its rows, and that row's key. Changes that cancel out do not count.
-    pub fn conflict(&self) -> String {
+    /// Gives the last of the later commits that have changed one of its rows, and that row's key. The `undone` ones count only as
+    /// far as their changes do not cancel out. A commit that has written a row again with the same values has not changed it.
+    pub fn conflict(&self, undone: &BTreeSet<Lsn>) -> String {
         let (key, row, changes, position) =
             (self.key_of(changed), image(&self.table.columns, changed), self.changes(), self.position);
+        let undone: String = undone.iter().map(|later| format!(", '{later}'")).collect();
         format!(
-            "SELECT pg_catalog.max(_lsn)::text, key FROM (SELECT {key} AS key, {row} AS image, _lsn, _change FROM {changes}) later
-             WHERE _lsn > '{position}' AND key IN (SELECT {key} FROM {changes} WHERE _lsn = '{position}')
-             GROUP BY key, image HAVING pg_catalog.sum(CASE _change WHEN 'insert' THEN 1 ELSE -1 END) <> 0
+            "SELECT pg_catalog.max(_lsn)::text, key FROM (
+                SELECT key, image, _lsn, pg_catalog.sum(CASE _change WHEN 'insert' THEN 1 ELSE -1 END) AS surplus
+                FROM (SELECT {key} AS key, {row} AS image, _lsn, _change FROM {changes}) later
+                WHERE _lsn > '{position}' AND key IN (SELECT {key} FROM {changes} WHERE _lsn = '{position}')
+                GROUP BY key, image, _lsn) commits
+             WHERE surplus <> 0 GROUP BY key, image
+             HAVING pg_catalog.sum(surplus) <> 0 OR pg_catalog.bool_or(_lsn NOT IN ('{position}'{undone}))
              ORDER BY pg_catalog.max(_lsn) DESC LIMIT 1"
         )
+    }
+
+    /// Gives a row if it has removed values to which this foreign key could refer.
+    pub fn lost_key(&self, key: &ForeignKeyDef) -> String {
+        let referenced = key.referenced.iter().filter_map(|id| self.table.column_by_id(*id));
+        format!("SELECT 1 FROM ({}) c LIMIT 1", self.unpaired("delete", &image(referenced, changed)))
     }
 
     /// Gives a row if `other` refers to values that only the added rows have. References among those rows go away with them.

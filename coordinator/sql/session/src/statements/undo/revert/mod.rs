@@ -1,57 +1,138 @@
-//! The steps of `seriatim.revert`: lock the table, look for what stands in the way, and write the opposite changes.
+//! The steps of `seriatim.revert`: lock the tables, look for what stands in the way, and write the opposite changes.
+//!
+//! `links` finds the tables that foreign keys tie to the commit, and `past` what the history says of it and of later reverts.
+
+mod links;
+mod past;
 
 use super::queries::{Commit, name_of};
 use super::{rows, run, table_of};
-use crate::scope::commits::Since;
 use crate::session::Session;
 use crate::statements::restore_chunks::undo_drops_of;
 use catalog::{CatalogChange, CatalogState};
 use cluster::locks::Mode;
 use ddl::Context;
 use ddl::errors::{invalid_value, wrong_state};
-use definitions::{Firing, ReferenceAction, TableDef};
+use definitions::{Firing, TableDef};
+use past::Past;
+use proto::version::WIRE;
 use proto::{Error, Lsn, Result, SqlState, TableId};
 use service::Notice;
 use std::sync::Arc;
 use types::quote_ident;
 
 /// # Errors
-/// `55000` if a later commit has changed one of the rows, and `72000` if the history no longer has the commit.
+/// `55000` if the commit has been reverted or a later one has changed one of the rows, and `72000` if the history no longer has it.
 pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result<()> {
-    let catalog = lock(session, id).await?;
+    let done = session.txn.handle().lock().await.reverted_tables(position);
+    if done.len() > 1 && done.contains(&id) {
+        let text = format!("this transaction has already reverted commit {position} in that table");
+        session.client.notice(&session.txn, Notice::notice(text));
+        return Ok(());
+    }
+    let mut catalog = lock(session, id).await?;
     let table = table_of(session, &catalog, id)?;
     check_sees_all(session, &catalog, table)?;
-    let (then, is_drop) = look_back(session, id, position).await?;
+    if let Some(later) = Past::of(session, &catalog, id, position).await?.reverted_by {
+        return Err(wrong_state(format!("commit {position} of table \"{}\" has already been reverted", table.name))
+            .detail(format!("Commit {later} has reverted it.")));
+    }
+    let mut tables = Box::pin(links::linked_tables(session, &catalog, table, position)).await?;
+    tables.retain(|table| !done.contains(table));
+    for other in tables.iter().copied().filter(|other| *other != id).collect::<Vec<_>>() {
+        catalog = lock(session, other).await?;
+    }
+    for id in tables {
+        let table = table_of(session, &catalog, id)?;
+        let past = Past::of(session, &catalog, id, position).await?;
+        if past.reverted_by.is_none() {
+            Box::pin(revert_table(session, &catalog, table, position, &past)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn revert_table(
+    session: &mut Session,
+    catalog: &CatalogState,
+    table: &TableDef,
+    position: Lsn,
+    past: &Past,
+) -> Result<()> {
+    if !catalog.acts_as(session.txn.current_user(), &table.owner) {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of table {}", table.name))
+            .detail(format!(
+                "Commit {position} has also changed it, and a foreign key links it to the reverted table."
+            )));
+    }
+    check_sees_all(session, catalog, table)?;
     let commit = Commit::new(table, position);
-    let counts = rows(session, &commit.counts()).await?.remove(0);
-    let [added, removed] = [0, 1].map(|at| counts[at].as_int().unwrap_or_default().unsigned_abs());
+    let [added, removed] = counts(session, &commit).await?;
     if added + removed == 0 {
         return Err(invalid_value(format!("table \"{}\" has no commit {position}", table.name))
             .hint("seriatim.commits lists the commits of a table."));
     }
-    if let Some(later) = rows(session, &commit.conflict()).await?.first() {
+    if let Some(later) = rows(session, &commit.conflict(&past.undone)).await?.first() {
         return Err(wrong_state(format!(
             "cannot revert commit {position}, because a later commit has changed the same rows"
         ))
-        .detail(format!("Commit {} has changed the row {}.", later[0].as_str(), later[1].as_str()))
+        .detail(format!(
+            "Commit {} has changed the row {} of \"{}\".",
+            later[0].as_str(),
+            later[1].as_str(),
+            table.name
+        ))
         .hint("Revert the later commits first, or copy rows back from FOR SYSTEM_TIME CHANGES SINCE."));
     }
-    check_unconverted(&then, &catalog, table, position)?;
-    let [deleted, updated, inserted] = if is_drop {
+    // Rows that it has removed have the values from before its own changes of columns.
+    check_unconverted(if removed > 0 { &past.before } else { &past.after }, catalog, table, position)?;
+    check_no_moves(session, catalog, table, position, [added, removed]).await?;
+    let [deleted, updated, inserted] = if past.is_drop {
         // Aggregates still count these rows, so an INSERT would double them.
-        [0, 0, if added == 0 { undo_drops_of(session, id, position).await? } else { 0 }]
+        [0, 0, if added == 0 { undo_drops_of(session, table.id, position).await? } else { 0 }]
     } else {
-        write(session, &catalog, table, &commit, [added > 0, removed > 0]).await?
+        write(session, catalog, table, &commit, [added > 0, removed > 0]).await?
     };
-    if (is_drop && added > 0) || added + inserted != removed + deleted {
+    if (past.is_drop && added > 0) || added + inserted != removed + deleted {
         return Err(Error::unsupported(format!("reverting commit {position} of table \"{}\"", table.name))
             .detail(
                 "It has both dropped chunks and changed rows, or a trigger has changed the table during the revert.",
             )
             .hint("Use seriatim.restore_chunks, and copy rows back from FOR SYSTEM_TIME CHANGES SINCE."));
     }
-    let text = format!("reverted commit {position}: {inserted} rows inserted, {updated} updated, {deleted} deleted");
+    // A revert without its mark counts as any other change, which only makes later reverts refuse more.
+    if catalog.check_version(WIRE.current, "marking a revert").is_ok() {
+        session.txn.change(CatalogChange::MarkRevert { table: table.id, position }).await?;
+    }
+    let summary = format!("{inserted} rows inserted, {updated} updated, {deleted} deleted");
+    let text = format!("reverted commit {position} in table \"{}\": {summary}", table.name);
     session.client.notice(&session.txn, Notice::notice(text));
+    Ok(())
+}
+
+/// The numbers of added and of removed rows.
+async fn counts(session: &mut Session, commit: &Commit<'_>) -> Result<[u64; 2]> {
+    let counts = rows(session, &commit.counts()).await?.remove(0);
+    Ok([0, 1].map(|at| counts[at].as_int().unwrap_or_default().unsigned_abs()))
+}
+
+/// A row that has moved between partitions would end up in both, or in neither.
+async fn check_no_moves(
+    session: &mut Session,
+    catalog: &CatalogState,
+    table: &TableDef,
+    position: Lsn,
+    [added, removed]: [u64; 2],
+) -> Result<()> {
+    let root = table_of(session, catalog, catalog.root_of(table.id))?;
+    if root.id == table.id {
+        return Ok(());
+    }
+    let [all_added, all_removed] = counts(session, &Commit::new(root, position)).await?;
+    if (removed > 0 && all_added > added) || (added > 0 && all_removed > removed) {
+        let text = format!("commit {position} may have moved rows between \"{}\" and another partition", table.name);
+        return Err(wrong_state(text).hint(format!("Revert it in table \"{}\".", root.name)));
+    }
     Ok(())
 }
 
@@ -80,7 +161,9 @@ async fn lock(session: &mut Session, id: TableId) -> Result<Arc<CatalogState>> {
 fn check_unconverted(then: &CatalogState, now: &CatalogState, table: &TableDef, position: Lsn) -> Result<()> {
     let is_converted = |id| then.conversions_count(table.id, id) != now.conversions_count(table.id, id);
     let text = match table.columns.iter().find(|column| is_converted(column.id)) {
-        Some(column) => format!("column \"{}\" has been converted or filled since commit {position}", column.name),
+        Some(column) => {
+            format!("column \"{}\" has been converted or filled by commit {position} or since", column.name)
+        }
         None if !then.records_gaps() => {
             format!("cannot revert commit {position}, because the upgrade to 0.5 was not finalized then")
         }
@@ -95,23 +178,6 @@ fn check_sees_all(session: &Session, catalog: &CatalogState, table: &TableDef) -
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text).hint("Use a role with BYPASSRLS."));
     }
     Ok(())
-}
-
-/// The catalog that the commit has left, and whether it has dropped chunks of the table.
-async fn look_back(session: &mut Session, id: TableId, position: Lsn) -> Result<(CatalogState, bool)> {
-    let reader = Arc::clone(session.txn.handle().lock().await.snapshot());
-    let period = Since::Position(position).period(&session.txn.cluster, &reader)?;
-    let own = period.commits().find(|(seq, _)| period.positions.commit(*seq) == position);
-    let is_restore = |change: &CatalogChange| matches!(change, CatalogChange::CloseGap { table, .. } if *table == id);
-    // A DELETE would take the rows out of the aggregates, which had kept them after the drop.
-    if own.is_some_and(|(_, changes)| changes.iter().any(is_restore)) {
-        return Err(
-            Error::unsupported("reverting a commit that put chunks back").hint("Drop them again with drop_chunks.")
-        );
-    }
-    let is_drop = |change: &CatalogChange| matches!(change, CatalogChange::DropChunk { table, .. } if *table == id);
-    let then = period.catalog_at(own.map_or(period.after, |(seq, _)| *seq))?;
-    Ok((then, own.is_some_and(|(_, changes)| changes.iter().any(is_drop))))
 }
 
 /// Returns the numbers of deleted, updated and inserted rows.
@@ -148,8 +214,7 @@ async fn check_references(
     commit: &Commit<'_>,
 ) -> Result<()> {
     for (other, key) in catalog.keys_referring_to(table.id).collect::<Vec<_>>() {
-        let refuses = |action| matches!(action, ReferenceAction::NoAction | ReferenceAction::Restrict);
-        if refuses(key.on_delete) && refuses(key.on_update) {
+        if !links::has_action(key) {
             continue;
         }
         check_sees_all(session, catalog, other)?;
