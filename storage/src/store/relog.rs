@@ -146,13 +146,18 @@ impl Core {
 
     /// Unlogs the transactions that keep too much of the log.
     pub(super) fn release_log(&self) -> Result<()> {
+        self.release_log_before(Lsn(self.log.end().0.saturating_sub(LAG_SHARES * self.share_bytes() as u64)))
+    }
+
+    /// Unlogs the transactions that need the log before this position, unless they have voted.
+    pub(super) fn release_log_before(&self, position: Lsn) -> Result<()> {
         // A reset record must never follow the records of a vote.
         let _before_any_vote = self.resetting.lock();
         let mut resets = Vec::new();
         {
             let mut state = self.state.lock();
-            let (end, lag_max) = (self.log.end(), LAG_SHARES * self.share_bytes() as u64);
-            let lags = |entry: &Txn| entry.may_spill() && end.0.saturating_sub(entry.first_lsn.0) > lag_max;
+            let end = self.log.end();
+            let lags = |entry: &Txn| entry.may_spill() && entry.first_lsn < position;
             for (txn, entry) in state.txns.filter_mut(lags) {
                 entry.unlog();
                 entry.first_lsn = end;
