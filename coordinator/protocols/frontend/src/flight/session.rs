@@ -87,13 +87,14 @@ impl Transaction {
         &self.over
     }
 
-    /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout`, and after
-    /// `transaction_timeout`.
+    /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout` or [`ABANDONED_AFTER`],
+    /// and after `transaction_timeout`. It stays listed, so that the client's next statement fails instead of committing alone.
     fn time_out(&self, unused_for: Duration) {
         let Ok(mut taken) = self.taken.try_lock() else { return };
         let timeout = taken.as_mut().and_then(|taken| taken.worker.sql_session().idle_timeout());
         let left = taken.as_mut().and_then(|taken| taken.worker.sql_session().transaction_time_left());
-        if timeout.is_some_and(|timeout| unused_for > timeout) || left == Some(Duration::ZERO) {
+        let timeout = timeout.unwrap_or(ABANDONED_AFTER).min(ABANDONED_AFTER);
+        if taken.is_some() && (unused_for > timeout || left == Some(Duration::ZERO)) {
             self.close_rows(true);
             *taken = None;
         }
@@ -387,10 +388,6 @@ impl Session {
         let unused_for = now.saturating_sub(self.used());
         for open in self.transactions.lock().values().filter(|open| Arc::strong_count(open) == 1) {
             open.time_out(unused_for);
-        }
-        if now.saturating_sub(self.used()) > ABANDONED_AFTER {
-            let is_used = |open: &Arc<Transaction>| Arc::strong_count(open) > 1 || !open.begun.load(Ordering::Relaxed);
-            self.transactions.lock().retain(|_, open| is_used(open));
         }
     }
 
