@@ -132,3 +132,22 @@ async fn retention_policies_with_a_trusted_schema_stay_apart() {
     assert_eq!(session.value("SELECT count(*), max(v) FROM public.m").await, "2|2");
     assert_eq!(session.lines(r#"SELECT v, w FROM "k'W h".m"#).await, ["99|98"]);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_database_belongs_to_the_first_tenant_that_writes_to_it() {
+    let (_cluster, session, port) = started().await;
+    let ([north, south], query) = (["X-Scope-OrgID: north", "X-Scope-OrgID: south"], "/api/v1/query?query=m_v&time=2");
+    session.run("CREATE ROLE guest LOGIN").await;
+    port.post("/write?precision=s", &[], "m v=1 1").is(204, "");
+    port.post(query, &[south], "").is(200, "");
+    port.post("/write?db=postgres&u=guest&precision=s", &[south], "m v=2 1").is(403, "");
+    port.post("/write?precision=s", &[north], "m v=11 1").is(204, "");
+    port.post("/write?precision=s", &[south], "m v=22 1").is(403, "another tenant");
+    for path in [query, "/api/v1/read", "/api/v1/write", "/v1/metrics"] {
+        assert!(port.post(path, &[south], "").text().contains("another tenant"), "{path}");
+    }
+    port.post(query, &[north], "").is(200, r#""11""#);
+    session.run("ALTER DATABASE postgres RESET http.tenant").await;
+    port.post("/write?precision=s", &[south], "m v=22 2").is(204, "");
+    assert_eq!(session.lines("SELECT v FROM m ORDER BY time").await, ["11", "22"]);
+}

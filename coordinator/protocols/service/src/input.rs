@@ -114,6 +114,13 @@ impl PointTables for Checked {
         Box::pin(async move { self.0.points()?.is_trusted_schema(schema).await })
     }
 
+    fn admit_tenant<'a>(&'a mut self, tenant: &'a str, writes: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            check_text(tenant)?;
+            self.0.points()?.admit_tenant(tenant, writes).await
+        })
+    }
+
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move { self.0.points()?.begin_adding_columns().await })
     }

@@ -31,6 +31,13 @@ pub trait PointTables: Send {
     /// Whether the schema exists, and has an owner that the role trusts with its points.
     fn is_trusted_schema<'a>(&'a mut self, schema: &'a str) -> BoxFuture<'a, Result<bool>>;
 
+    /// Nothing keeps tenants apart within a database, so it has at most one. If it has none yet, a transaction that `writes` makes
+    /// it this one's.
+    ///
+    /// # Errors
+    /// `42501` if the database belongs to another tenant.
+    fn admit_tenant<'a>(&'a mut self, tenant: &'a str, writes: bool) -> BoxFuture<'a, Result<()>>;
+
     /// Comes before an `ALTER TABLE` of our own that only adds nullable columns. It then waits for other DDL, but not for writers
     /// or a dump, so that one new field cannot stop all agents.
     fn begin_adding_columns(&mut self) -> BoxFuture<'_, Result<()>>;

@@ -181,6 +181,7 @@ impl Http {
                 if matches!(endpoint.class(), Class::Write) {
                     request.check_write_parameters()?;
                 }
+                points::check_tenant(&mut client, &request).await?;
                 let _room = self.seats.room(endpoint.class(), login.user(), body.len()).await?;
                 let (state, clock) = (&*self.options.writes, &*self.options.clock);
                 let context = WriteContext { request: &request, role: login.user(), database: &database, state, clock };

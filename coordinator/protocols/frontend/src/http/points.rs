@@ -246,6 +246,14 @@ pub async fn is_distrusted(client: &mut Client, table: &str) -> Result<bool> {
     }
 }
 
+/// # Errors
+/// `42501` if the request names another tenant than that of its database.
+pub async fn check_tenant(client: &mut Client, request: &Request) -> Result<()> {
+    let Some(tenant) = request.tenant()? else { return Ok(()) };
+    let admitted = client.worker.sql_session().points()?.admit_tenant(tenant, false).await;
+    client.end(admitted).await
+}
+
 fn key_among<'a>(names: impl Iterator<Item = &'a str> + Clone) -> String {
     KEY.into_iter().filter(|key| names.clone().any(|name| name == *key)).map(quoted).collect::<Vec<_>>().join(", ")
 }
@@ -257,18 +265,22 @@ pub fn with_key(table: &str, columns: Vec<(OutputColumn, ArrayRef)>) -> Points {
     Points { table: table.to_owned(), columns, key, normalized: None }
 }
 
-/// In one transaction, which happens once under an `idempotency_key`.
+/// In one transaction, which happens once under the request's idempotency key.
 ///
 /// # Errors
 /// Of the tables' constraints, and of the commit.
-pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Option<&str>) -> Result<()> {
+pub async fn store(client: &mut Client, tables: &[Points], request: &Request) -> Result<()> {
+    let tenant = request.tenant()?.filter(|_| !tables.is_empty());
     let (mut known, mut tries) = (KnownPoints::Unlikely, 1..TRIES_MAX);
     loop {
         let written = async {
-            if let Some(key) = idempotency_key {
+            if let Some(key) = request.header("idempotency-key") {
                 client.run(&format!("SET seriatim.idempotency_key = {}", literal(key)), Vec::new()).await?;
             }
             let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
+            if let Some(tenant) = tenant {
+                watch.guard(sql_session.points()?.admit_tenant(tenant, true)).await?;
+            }
             let left_out = watch.guard(sql_session.points()?.write_points(&client.schema, tables, known)).await?;
             drop(watch);
             for at in left_out {

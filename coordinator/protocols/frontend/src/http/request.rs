@@ -25,6 +25,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// How much of a body in gzip is counted and decompressed at a time.
 const STEP_BYTES: usize = 256 << 10;
+const TENANT_HEADERS: [&str; 2] = ["x-scope-orgid", "thanos-tenant"];
+const TENANT_BYTES_MAX: usize = 150;
 
 pub struct Request(pub Parts);
 
@@ -61,6 +63,20 @@ impl Request {
     /// InfluxDB's retention policy, from `rp` or from `bucket=DATABASE/POLICY`.
     pub fn retention_policy(&self) -> Option<String> {
         self.parameter("rp").or_else(|| self.bucket_policy())
+    }
+
+    /// The tenant, as Mimir, Cortex and Thanos name it.
+    ///
+    /// # Errors
+    /// `22P02` for several headers that differ, or a name that is too long or not ASCII.
+    pub fn tenant(&self) -> Result<Option<&str>> {
+        let mut all =
+            TENANT_HEADERS.iter().flat_map(|name| self.0.headers.get_all(*name)).filter(|value| !value.is_empty());
+        let Some(first) = all.next() else { return Ok(None) };
+        match first.to_str() {
+            Ok(tenant) if tenant.len() <= TENANT_BYTES_MAX && all.all(|other| other == first) => Ok(Some(tenant)),
+            _ => Err(invalid(format!("a request can name one tenant, in at most {TENANT_BYTES_MAX} ASCII characters"))),
+        }
     }
 
     fn bucket_policy(&self) -> Option<String> {

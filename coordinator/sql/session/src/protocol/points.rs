@@ -5,18 +5,21 @@ use crate::session::Session;
 use crate::statements::copy;
 use arrow::array::{ArrayRef, StringArray};
 use binder::BoundQuery;
-use catalog::Relation;
+use catalog::{CatalogChange, Relation, SettingScope};
 use cluster::locks::Mode;
 use datafusion::common::utils::SingleRowListArrayBuilder;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use futures::future::BoxFuture;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use registry::failover::{guarded_batches, unless_ended};
 use service::{BatchSink, KnownPoints, OutputColumn, PointTables, Points, RowStream, SeriesQuery};
 use std::sync::Arc;
 use tree::{ArrayTest, Body, Builder, Coercion, Comparison, Distinct, Expr, ExprKind, FromItem, RelationName};
 use types::PgType;
+
+/// The setting of a database that names its tenant.
+const TENANT: &str = "http.tenant";
 
 impl PointTables for Session {
     fn column_names<'a>(&'a mut self, schema: &'a str, table: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {
@@ -59,6 +62,25 @@ impl PointTables for Session {
             self.begin_call().await?;
             let catalog = self.txn.catalog().await;
             Ok(catalog.trusts_schema(self.txn.current_user(), &self.txn.database, schema))
+        })
+    }
+
+    fn admit_tenant<'a>(&'a mut self, tenant: &'a str, writes: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.begin_call().await?;
+            if self.has_tenant(tenant)? || !writes {
+                return Ok(());
+            }
+            // Two tenants may send their first writes at the same time.
+            let database = TableId(self.txn.cluster.catalog().database(&self.txn.database)?.oid);
+            ddl::Context::lock(self, &[(database, Mode::ShareUpdateExclusive)]).await?;
+            self.txn.cluster.sync().await?;
+            if self.has_tenant(tenant)? {
+                return Ok(());
+            }
+            let scope = SettingScope::Database(self.txn.database.clone());
+            let (name, value) = (TENANT.to_owned(), Some(tenant.to_owned()));
+            self.txn.change(CatalogChange::SetSetting { scope, name, value }).await
         })
     }
 
@@ -108,6 +130,21 @@ impl PointTables for Session {
 }
 
 impl Session {
+    /// Whether the database belongs to this tenant already.
+    ///
+    /// # Errors
+    /// `42501` if it belongs to another.
+    fn has_tenant(&self, tenant: &str) -> Result<bool> {
+        let (catalog, name) = (self.txn.cluster.catalog(), &self.txn.database);
+        match catalog.database(name)?.settings.get(TENANT) {
+            Some(own) if own != tenant => {
+                let text = format!("database \"{name}\" belongs to another tenant than \"{tenant}\"");
+                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text).hint("Give each tenant a database of its own."))
+            }
+            own => Ok(own.is_some()),
+        }
+    }
+
     pub(super) async fn begin_call(&mut self) -> Result<()> {
         self.txn.block.check_usable()?;
         self.txn.catch_up(&self.client, &mut self.writes).await?;

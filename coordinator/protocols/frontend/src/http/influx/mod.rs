@@ -148,7 +148,7 @@ pub async fn write(client: &mut Client, api: Api, context: &WriteContext<'_>, bo
     });
     drop(all);
     if accepts_partial || rejected.count == 0 {
-        points::store(client, &tables, request.header("idempotency-key")).await?;
+        points::store(client, &tables, request).await?;
     }
     let Some((line, why)) = rejected.first.first_key_value() else { return Ok(ping().await.into_response()) };
     let message = match accepts_partial {

@@ -289,7 +289,7 @@ async fn write(
         filtered.push((OutputColumn::computed(name, ty), array));
     }
     let points = Points { normalized: Some(LABELS), ..points::with_key(table, filtered) };
-    points::store(client, &[points], context.request.header("idempotency-key")).await
+    points::store(client, &[points], context.request).await
 }
 
 /// The reason to give for a write of histograms that has failed on their data, a constraint or a privilege.
