@@ -89,12 +89,13 @@ impl History {
             ended.successes_count += 1;
             ended.failures_in_a_row = 0;
             ended.last_success_us = Some(now_us);
-            ended.next_start_us = Some(regular_start(job, now_us));
+            ended.next_start_us = Some(start_after_run(job, started_us, now_us));
         } else {
             ended.failures_count += 1;
             ended.failures_in_a_row += 1;
             let retry_us = now_us.saturating_add(backoff_us(job, ended.failures_in_a_row));
-            ended.next_start_us = Some(if job.cron().is_some() { regular_start(job, now_us) } else { retry_us });
+            ended.next_start_us =
+                Some(if job.cron().is_some() { start_after_run(job, started_us, now_us) } else { retry_us });
         }
         let given_up = u32::try_from(job.max_retries).is_ok_and(|retries| ended.failures_in_a_row > retries);
         if given_up {
@@ -111,13 +112,24 @@ fn backoff_us(job: &Job, failures_in_a_row: u32) -> i64 {
     wait.min(job.schedule_interval.length_us().saturating_mul(BACKOFF_INTERVALS_MAX))
 }
 
-/// The start after a run that ended well.
-fn regular_start(job: &Job, now_us: i64) -> i64 {
-    let zone = job.time_zone.as_deref().and_then(TimeZone::find).unwrap_or(TimeZone::UTC);
-    match job.initial_start_us {
-        _ if let Some(command) = job.cron() => {
-            crate::cron::next_cron_start(&command.schedule, now_us, &zone).unwrap_or(i64::MAX)
+/// The start after a run that ends well at `end_us`.
+pub(super) fn start_after_run(job: &Job, start_us: Option<i64>, end_us: i64) -> i64 {
+    match job.cron() {
+        Some(command) => {
+            crate::cron::next_cron_start(&command.schedule, end_us, start_us, &zone_of(job)).unwrap_or(i64::MAX)
         }
+        None => regular_start(job, end_us),
+    }
+}
+
+fn zone_of(job: &Job) -> TimeZone {
+    job.time_zone.as_deref().and_then(TimeZone::find).unwrap_or(TimeZone::UTC)
+}
+
+/// The next start by the job's interval.
+fn regular_start(job: &Job, now_us: i64) -> i64 {
+    let zone = zone_of(job);
+    match job.initial_start_us {
         Some(first) if job.fixed_schedule => slot_after(first, job.schedule_interval, now_us, &zone),
         _ => job.schedule_interval.after(now_us, &zone),
     }

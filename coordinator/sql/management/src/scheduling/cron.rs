@@ -111,7 +111,7 @@ fn with_arguments(host: &mut Host<'_>, args: &Arguments, job: &Job, mut command:
     }
     let time_zone = host.session.caller().variables.show("cron.timezone").ok().filter(|name| !name.is_empty());
     let zone = time_zone.as_deref().map_or(Ok(TimeZone::UTC), TimeZone::parse)?;
-    let next_start_us = Some(jobs::next_cron_start(&command.schedule, host.session.caller().now_us, &zone)?);
+    let next_start_us = Some(jobs::next_cron_start(&command.schedule, host.session.caller().now_us, None, &zone)?);
     let scheduled = if args.takes("active") { args.bool("active", job.scheduled) } else { job.scheduled };
     let paused_by = job.paused_by.clone().filter(|_| !scheduled);
     Ok(Job { action: Action::Cron(command), time_zone, next_start_us, scheduled, paused_by, ..job.clone() })
