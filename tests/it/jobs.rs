@@ -1,6 +1,6 @@
 //! Users' jobs as the scheduler runs them: at the same time, as their owners, and over a failover.
 
-use crate::cluster::{Cluster, Member, Shape};
+use crate::cluster::{Cluster, Member, Shape, scratch_dir};
 use crate::replicas::until;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -49,4 +49,30 @@ async fn retention_logs_each_chunk_that_it_drops() {
     assert_eq!(dropped.len(), 2, "{log}");
     assert!(dropped.iter().any(|line| line.contains("start=2000-") && line.contains("end=2001-")), "{log}");
     assert!(chunks[..2].iter().all(|chunk| dropped.iter().any(|line| line.contains(chunk.as_str()))), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_stuck_jobs_of_one_role_hold_up_nobody_else_and_end_when_they_are_deleted() {
+    let dir = scratch_dir();
+    let cluster = Cluster::start_with(Shape::Embedded, &["--backup-to", dir.path().to_str().unwrap()]).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE EXTENSION pg_cron; CREATE ROLE greedy LOGIN; CREATE ROLE modest LOGIN; GRANT USAGE ON SCHEMA cron TO greedy, modest",
+        "CREATE TABLE t (time timestamptz NOT NULL) WITH (tsdb.hypertable); INSERT INTO t VALUES ('2001-01-01')",
+        "SELECT pg_advisory_lock(1); SET ROLE greedy",
+        "SELECT cron.schedule('1 second', 'SELECT pg_advisory_xact_lock(1)') FROM generate_series(1, 40)",
+    ] {
+        session.run(statement).await;
+    }
+    until(&session, "SELECT count(*) >= 4 FROM pg_locks WHERE NOT granted", &["t"]).await;
+    session.run("SET ROLE modest; SELECT cron.schedule('1 second', 'SELECT 1'); RESET ROLE").await;
+    session.run("SELECT add_retention_policy('t', interval '1 year')").await;
+    session.run("SELECT seriatim.add_backup_policy('daily', interval '1 day')").await;
+    until(&session, "SELECT count(DISTINCT job_id) FROM timescaledb_information.job_history WHERE succeeded", &["3"])
+        .await;
+    assert_eq!(session.number("SELECT count(*) FROM t").await, 0);
+
+    session.run("SELECT cron.unschedule(jobid) FROM cron.job").await;
+    until(&session, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'greedy'", &["0"]).await;
+    until(&session, "SELECT count(*) FROM pg_locks WHERE NOT granted", &["0"]).await;
 }

@@ -7,7 +7,8 @@
 //!   notes and the leader checks, of replication [`slots`], and of the [`admin`] work and the [`status`] that operators ask for.
 //! - [`tier`] has what the leader and the nodes report about old chunks in a slower place.
 //! - Both read a [`Mirror`]. It has the snapshot (`sequence`), the catalog, a `link` to each of the `nodes`, the last
-//!   `removals` of keys, the [`running`] transactions, the [`clocks`] of the group and the [`tasks`] of the process.
+//!   `removals` of keys, the [`running`] transactions, the [`clocks`] of the group, the [`tasks`] of the process and the
+//!   leader's `overdue_jobs`.
 //! - Both plan new chunks by [`placement`], run with the same `options`, and give the same [`errors`].
 //! - The simulation takes over the [`runtime`].
 //!
@@ -29,6 +30,7 @@ pub mod locks;
 mod mirror;
 mod nodes;
 mod options;
+mod overdue_jobs;
 pub mod placement;
 mod reads;
 mod removals;
@@ -47,5 +49,6 @@ pub use link::{Acknowledged, DISK_CHECK_INTERVAL, DISK_REMEDY, DISK_STALL_TIMEOU
 pub use mirror::Mirror;
 pub use nodes::{NodeConnector, Nodes};
 pub use options::{ClusterOptions, ReplicaOptions, TierOptions, Timeouts};
+pub use overdue_jobs::{OverdueJob, OverdueJobs};
 pub use reads::{ReadSet, Reads};
 pub use sequence::{Sequence, Snapshot};

@@ -13,7 +13,7 @@ use crate::leader::{CatalogUpdate, Update, Welcome};
 use crate::removals::Removals;
 use crate::running::{OWN_LEASE, Running};
 use crate::tasks::PanicHook;
-use crate::{ClusterOptions, NodeConnector, Nodes, Sequence};
+use crate::{ClusterOptions, NodeConnector, Nodes, OverdueJobs, Sequence};
 use catalog::{Catalog, CatalogState, Hints};
 use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
@@ -41,6 +41,8 @@ pub struct Mirror {
     pub running: Mutex<Running>,
     /// The leadership is about to end, because the leader hands over.
     pub is_handing_over: AtomicBool,
+    /// The scheduler keeps them up to date in the leader's mirror.
+    pub overdue_jobs: Mutex<OverdueJobs>,
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub stop: CancellationToken,
     /// The lease or the leadership is over, for the reason in `end`.
@@ -75,6 +77,7 @@ impl Mirror {
             removals: RwLock::default(),
             running: Mutex::new(Running::new(lease)),
             is_handing_over: AtomicBool::new(false),
+            overdue_jobs: Mutex::default(),
             tasks: Mutex::default(),
             stop: CancellationToken::new(),
             ended: ended.clone(),

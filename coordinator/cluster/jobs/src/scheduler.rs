@@ -1,5 +1,7 @@
 //! Runs jobs when they are due.
 
+use super::overdue::Overdue;
+use super::places::Places;
 use super::timetable::Timetable;
 use super::{History, due_chunks, tiering_changes};
 use catalog::{Action, Age, CatalogChange, Job};
@@ -9,13 +11,11 @@ use proto::{Clock, Error, Result, SqlState};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-/// How late a job may start, while fewer than `RUNS_MAX` run.
+/// How late a job may start, if it has a place. The run of a deleted job ends as soon.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A long refresh must not hold up retention, nor all of them together the queries.
-const RUNS_MAX: usize = 4;
 
 /// The record that a run has ended well just now.
 pub type Success<'a> = &'a (dyn Fn() -> CatalogChange + Sync);
@@ -42,26 +42,35 @@ impl Scheduler {
 
     /// Until stopped. Runs under way are given up then; what they committed stays.
     pub async fn run(self, stop: CancellationToken) {
-        let (mut tasks, mut running, mut timetable) = (JoinSet::new(), HashMap::new(), Timetable::default());
-        // Each job that is due starts once in a round, as soon as there is room.
-        let (mut round, mut checks) = (Vec::new(), tokio::time::interval(CHECK_INTERVAL));
+        let (mut tasks, mut running) = (JoinSet::new(), HashMap::<Id, (u32, AbortHandle)>::new());
+        let (mut timetable, mut places, mut overdue) = (Timetable::default(), Places::default(), Overdue::default());
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         checks.reset();
         loop {
-            tokio::select! {
+            // Each job that is due starts once between two checks, as soon as it has a place.
+            let due = tokio::select! {
                 () = stop.cancelled() => return tasks.shutdown().await,
-                _ = checks.tick() => {
-                    round = self.due(&mut timetable);
-                    round.retain(|due| running.values().all(|job| job != due));
-                }
+                _ = checks.tick() => Some(self.due(&mut timetable)),
                 Some(ended) = tasks.join_next_with_id() => {
-                    running.remove(&ended.map_or_else(|panic| panic.id(), |(task, ())| task));
+                    if let Some((job, _)) = running.remove(&ended.map_or_else(|cut| cut.id(), |(task, ())| task)) {
+                        places.release(job);
+                    }
+                    None
                 }
+            };
+            let catalog = self.cluster.catalog();
+            if let Some(due) = &due {
+                places.queue(&catalog, due);
+                running.values().filter(|(job, _)| catalog.job(*job).is_none()).for_each(|(_, task)| task.abort());
             }
-            for job in round.drain(..round.len().min(RUNS_MAX - running.len())) {
+            while let Some(job) = places.admit() {
                 let scheduler = self.clone();
-                let attended = Box::pin(async move { scheduler.attend(job).await });
-                running.insert(tasks.spawn(proto::serving::polled(attended)).id(), job);
+                let task = tasks.spawn(proto::serving::polled(Box::pin(async move { scheduler.attend(job).await })));
+                running.insert(task.id(), (job, task));
+            }
+            if let Some(due) = &due {
+                overdue.report(&self.cluster, &catalog, due, &places, self.clock.now_us());
             }
         }
     }

@@ -182,7 +182,7 @@ const SECOND_US: i64 = 1_000_000;
 /// A scheduler of the same clock, as it comes up with what the log has kept.
 async fn come_back(world: &World, clock: &Arc<ManualClock>) -> Scheduler {
     let cluster = world.open().await;
-    Scheduler::new(cluster.clone(), clock.clone(), Calls::new(&cluster, 9))
+    Scheduler::new(cluster.clone(), clock.clone(), Calls::new(&cluster, 99))
 }
 
 impl Scheduler {
@@ -228,14 +228,14 @@ async fn what_became_of_runs_is_known_after_a_crash() {
 }
 
 #[tokio::test]
-async fn four_jobs_run_at_once_and_the_next_leader_retries_those_that_were_cut_short() {
+async fn sixteen_jobs_of_a_role_run_at_once_and_the_next_leader_retries_those_that_were_cut_short() {
     let (world, scheduler, clock, table) = world(17).await;
     let (cluster, stop) = (Arc::clone(&scheduler.cluster), CancellationToken::new());
-    cluster.change((1000..1006).map(|id| own_job(id, &table)).collect()).await.unwrap();
+    cluster.change((1000..1018).map(|id| own_job(id, &table)).collect()).await.unwrap();
     let calls = Calls::new(&cluster, 1);
     let running = tokio::spawn(Scheduler { runner: calls.clone(), ..scheduler }.run(stop.clone()));
-    // One has ended, and made room for the fifth.
-    calls.started.subscribe().wait_for(|started| started.len() >= 5).await.unwrap();
+    // One has ended, and made room for the seventeenth.
+    calls.started.subscribe().wait_for(|started| started.len() >= 17).await.unwrap();
     stop.cancel();
     running.await.unwrap();
     world.sequencer().close().await;
@@ -243,12 +243,12 @@ async fn four_jobs_run_at_once_and_the_next_leader_retries_those_that_were_cut_s
     world.vfs.kill_process();
 
     let scheduler = come_back(&world, &clock).await;
-    assert_eq!(scheduler.history(1005), None);
+    assert_eq!(scheduler.history(1017), None);
     scheduler.run_due().await;
     clock.advance_now_us(5 * MINUTE_US);
     scheduler.run_due().await;
-    let histories = (1000..1006).map(|id| scheduler.history(id).unwrap()).collect::<Vec<_>>();
+    let histories = (1000..1018).map(|id| scheduler.history(id).unwrap()).collect::<Vec<_>>();
     assert!(histories.iter().all(|history| history.ended.successes_count == 1));
     let errors = histories.iter().flat_map(|history| history.log.iter().filter_map(|run| Some(run.error.clone()?.1)));
-    assert_eq!(errors.collect::<Vec<_>>(), ["job crash detected, see server logs"; 4]);
+    assert_eq!(errors.collect::<Vec<_>>(), ["job crash detected, see server logs"; 16]);
 }
