@@ -83,7 +83,16 @@ async fn wrong_commands_are_refused() {
         ("START_REPLICATION SLOT s LOGICAL 7E5FFFFF/1E", "55000"),
         ("START_REPLICATION SLOT s LOGICAL 0/0 (colour 'red')", "22023"),
         ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '1')", "22023"),
-        ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '4', publication_names 'p')", "0A000"),
+        ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '5', publication_names 'p')", "0A000"),
+        ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '4', streaming 'x', publication_names 'p')", "22023"),
+        ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '4', origin 'x', publication_names 'p')", "22023"),
+        (
+            "START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '4', streaming 'parallel', origin 'any', publication_names 'p')",
+            "42704",
+        ),
+        ("ALTER_REPLICATION_SLOT o (FAILOVER true, TWO_PHASE false)", ""),
+        ("ALTER_REPLICATION_SLOT o (TWO_PHASE true)", "0A000"),
+        ("ALTER_REPLICATION_SLOT x (FAILOVER)", "42704"),
         ("START_REPLICATION SLOT o LOGICAL 0/0 (proto_version '1', publication_names 'p')", "42704"),
     ];
     assert_eq!(

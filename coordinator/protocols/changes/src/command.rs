@@ -9,9 +9,25 @@ const OPTIONS_MAX: usize = 64;
 
 pub enum Command {
     IdentifySystem,
-    CreateSlot { name: String, plugin: String, is_temporary: bool, snapshot: SlotSnapshot },
-    DropSlot { name: String, waits: bool },
-    Start { slot: String, position: Lsn, options: Options },
+    CreateSlot {
+        name: String,
+        plugin: String,
+        is_temporary: bool,
+        snapshot: SlotSnapshot,
+    },
+    /// It changes nothing, because its options have only one effective value.
+    AlterSlot {
+        name: String,
+    },
+    DropSlot {
+        name: String,
+        waits: bool,
+    },
+    Start {
+        slot: String,
+        position: Lsn,
+        options: Options,
+    },
 }
 
 /// What becomes of the snapshot at which a new slot begins.
@@ -32,9 +48,10 @@ impl Command {
         let command = match tokens.0.next().map_or("", |token| token.text) {
             "IDENTIFY_SYSTEM" => Command::IdentifySystem,
             "CREATE_REPLICATION_SLOT" => tokens.create_slot()?,
+            "ALTER_REPLICATION_SLOT" => tokens.alter_slot()?,
             "DROP_REPLICATION_SLOT" => Command::DropSlot { name: tokens.name()?, waits: tokens.eat("WAIT") },
             "START_REPLICATION" if tokens.eat("SLOT") => tokens.start()?,
-            "START_REPLICATION" | "BASE_BACKUP" | "TIMELINE_HISTORY" | "READ_REPLICATION_SLOT" => {
+            "START_REPLICATION" | "BASE_BACKUP" | "TIMELINE_HISTORY" | "READ_REPLICATION_SLOT" | "UPLOAD_MANIFEST" => {
                 return Err(service::physical_replication());
             }
             _ => return Ok(None),
@@ -70,8 +87,14 @@ impl Tokens<'_> {
             Some("nothing") => SlotSnapshot::Nothing,
             Some(other) => return Err(invalid_option("snapshot", other)),
         };
-        options.finish()?;
+        options.finish_of_slot()?;
         Ok(Command::CreateSlot { name, plugin, is_temporary, snapshot })
+    }
+
+    fn alter_slot(&mut self) -> Result<Command> {
+        let name = self.name()?;
+        self.options()?.finish_of_slot()?;
+        Ok(Command::AlterSlot { name })
     }
 
     fn start(&mut self) -> Result<Command> {
@@ -146,6 +169,12 @@ impl Options {
 
     pub(crate) fn flag(&mut self, name: &str, default: bool) -> Result<bool> {
         self.take(name).map_or(Ok(default), |value| types::parse_bool(&value).map_err(|_| invalid_option(name, &value)))
+    }
+
+    /// As [`Options::finish`]. Every permanent slot survives a failover, whether its client asks for that or not.
+    fn finish_of_slot(mut self) -> Result<()> {
+        self.flag("failover", false)?;
+        self.finish()
     }
 
     /// Refuses the options that are left.

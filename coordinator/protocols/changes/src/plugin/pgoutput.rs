@@ -1,4 +1,4 @@
-//! The messages of `pgoutput`. Versions 1 to 3 of its protocol differ only in streamed and prepared transactions, which are never sent.
+//! The messages of `pgoutput`. Versions 1 to 4 of its protocol differ only in streamed and prepared transactions, which are never sent.
 //!
 //! ```text
 //! B | commit position u64 | time i64 | xid u32          C | 0 | commit position u64 | end position u64 | time i64
@@ -29,12 +29,20 @@ impl PgOutput {
     pub(super) fn new(options: &mut Options) -> Result<PgOutput> {
         let text = options.required("proto_version")?;
         let version = text.parse::<u32>().map_err(|_| invalid_option("proto_version", &text))?;
-        if !(1..=3).contains(&version) {
-            return Err(Error::unsupported(format!("proto_version {version}")).hint("Ask for version 1, 2 or 3."));
+        if !(1..=4).contains(&version) {
+            return Err(Error::unsupported(format!("proto_version {version}")).hint("Ask for a version from 1 to 4."));
         }
         // These allow messages that a server need not send.
         options.flag("messages", false)?;
-        options.flag("streaming", false)?;
+        let is_mode = |mode: &str| mode.eq_ignore_ascii_case("parallel") || types::parse_bool(mode).is_ok();
+        if let Some(mode) = options.take("streaming").filter(|mode| !is_mode(mode)) {
+            return Err(invalid_option("streaming", &mode));
+        }
+        // No commit has a replication origin, so both values ask for all of them.
+        let is_origin = |origin: &str| ["any", "none"].iter().any(|known| origin.eq_ignore_ascii_case(known));
+        if let Some(origin) = options.take("origin").filter(|origin| !is_origin(origin)) {
+            return Err(invalid_option("origin", &origin));
+        }
         let publications = names(&options.required("publication_names")?)
             .ok_or_else(|| Error::new(SqlState::INVALID_NAME, "invalid publication_names syntax"))?;
         Ok(PgOutput { publications, is_binary: options.flag("binary", false)? })

@@ -125,6 +125,12 @@ fn set_options(publication: &mut Publication, options: &[DefElem]) -> Result<()>
         match (name.as_str(), value.as_deref()) {
             ("publish", Some(list)) => publication.actions = actions(list)?,
             ("publish", None) => return Err(syntax_error("publish requires a parameter")),
+            ("publish_generated_columns", Some(kind)) if kind.eq_ignore_ascii_case("none") => {}
+            ("publish_generated_columns", _) => {
+                return Err(
+                    Error::unsupported("publishing generated columns").hint("Generate them at the subscriber too.")
+                );
+            }
             (VIA_ROOT, value) => {
                 let is_on = value.map_or(Ok(true), types::parse_bool);
                 publication.via_root = is_on.map_err(|_| syntax_error(format!("{name} requires a Boolean value")))?;

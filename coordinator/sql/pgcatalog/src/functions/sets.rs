@@ -31,7 +31,10 @@ pub(super) const FUNCTIONS: &[(&str, EvalSet)] = &[
     }),
     ("pg_stat_statements", |catalogs, args| Ok(statements::rows(catalogs.system(), args[0].is_true()))),
     ("pg_stat_statements_info", |catalogs, _| Ok(statements::info(catalogs.system()))),
-    ("pg_get_publication_tables", |catalogs, args| publications::tables_of(catalogs.system(), args[0].as_str())),
+    ("pg_get_publication_tables", |catalogs, args| publications::tables_of(catalogs.system(), args)),
+    ("publication_tables_without_oid", |catalogs, args| {
+        Ok(publications::tables_of(catalogs.system(), args)?.into_iter().map(|row| row[1..].to_vec()).collect())
+    }),
     ("pg_available_extensions", |catalogs, _| {
         let all = crate::extensions::available(catalogs.system());
         Ok(all.map(|(name, version, comment)| [name, &version, comment].map(Value::text).into()).collect())

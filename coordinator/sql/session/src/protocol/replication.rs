@@ -35,6 +35,11 @@ impl ReplicationSession for Session {
                     let new = NewSlot { name, plugin, database: self.txn.database.clone(), is_temporary };
                     self.create_slot(new, snapshot).await
                 }
+                Command::AlterSlot { name } => {
+                    let slot = cluster.own_slot(&name, &self.txn.database, self.txn.pid).await?;
+                    slot.release().await?;
+                    done("ALTER_REPLICATION_SLOT")
+                }
                 Command::DropSlot { name, waits } => {
                     unless_ended(&cluster, cluster.drop_slot(&name, self.txn.pid, waits)).await?;
                     done("DROP_REPLICATION_SLOT")

@@ -6,8 +6,9 @@ use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::{Publication, PublishedAction, Tag};
-use definitions::{Membership, TableDef};
+use definitions::{ColumnSource, Membership, TableDef};
 use proto::Result;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Those of the session's database.
@@ -78,13 +79,33 @@ pub(super) fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// The rows of `pg_get_publication_tables`.
-pub fn tables_of(catalog: &dyn SystemCatalog, name: &str) -> Result<Vec<Row>> {
+/// The rows of `pg_get_publication_tables`. Each argument is a name, or an array of names.
+pub fn tables_of(catalog: &dyn SystemCatalog, args: &[Value]) -> Result<Vec<Row>> {
     let Some(state) = catalog.state() else { return Ok(Vec::new()) };
-    let tables = state.publication_tables(state.publication(&catalog.current_database(), name)?).into_iter();
-    Ok(tables
-        .map(|(table, own)| vec![int(table.id.0), column_numbers(table, own), row_filter(catalog, table, own)])
-        .collect())
+    let (database, mut listed, mut is_via_root) = (catalog.current_database(), Vec::new(), false);
+    let names = args.iter().flat_map(|arg| match arg {
+        Value::Array(_) => arg.elements(),
+        _ => std::slice::from_ref(arg),
+    });
+    // A name that is repeated would only repeat its rows.
+    for name in names.map(Value::as_str).collect::<BTreeSet<_>>() {
+        let publication = state.publication(&database, name)?;
+        is_via_root |= publication.via_root;
+        listed.extend(
+            state.publication_tables(publication).into_iter().map(|(table, own)| (publication.oid, table, own)),
+        );
+    }
+    if is_via_root {
+        // A subscriber would copy the rows of a partition twice if it were listed beside its ancestor.
+        let ids = listed.iter().map(|(_, table, _)| table.id).collect::<BTreeSet<_>>();
+        listed.retain(|(_, table, _)| {
+            !state.ancestors(table.id).any(|above| above.id != table.id && ids.contains(&above.id))
+        });
+    }
+    let rows = listed.into_iter().map(|(publication, table, own)| {
+        vec![int(publication), int(table.id.0), sent_column_numbers(table, own), row_filter(catalog, table, own)]
+    });
+    Ok(rows.collect())
 }
 
 /// The rows of `pg_depend` from which a parallel restore learns to create a publication before it adds to it.
@@ -122,4 +143,12 @@ fn row_filter(catalog: &dyn SystemCatalog, table: &TableDef, membership: Option<
 fn column_numbers(table: &TableDef, membership: Option<&Membership>) -> Value {
     let Some(own) = membership.filter(|own| !own.columns.is_empty()) else { return Value::Null };
     Value::array(own.columns.iter().filter_map(|id| table.position(*id)).map(|at| Value::Int(at as i64 + 1)))
+}
+
+/// A subscriber of PostgreSQL 18 expects a value for each of these, even for a generated column.
+fn sent_column_numbers(table: &TableDef, membership: Option<&Membership>) -> Value {
+    let sent = table.columns.iter().zip(1_i64..).filter(|(column, _)| {
+        !matches!(column.source, ColumnSource::Computed(_)) && membership.is_none_or(|own| own.allows(column.id))
+    });
+    Value::array(sent.map(|(_, number)| Value::Int(number)))
 }

@@ -22,7 +22,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("restart_lsn", if is_lost { Value::Null } else { confirmed.clone() }),
             ("confirmed_flush_lsn", confirmed),
             ("wal_status", Value::text(if is_lost { "lost" } else { status })),
-            ("failover", Value::Bool(false)),
+            ("failover", Value::Bool(!slot.is_temporary)),
             ("synced", Value::Bool(false)),
             ("two_phase", Value::Bool(false)),
         ])
