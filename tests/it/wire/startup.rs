@@ -4,7 +4,7 @@ use super::{raw_login, sql_addr};
 use crate::cluster::{RawClient, Server, connect, error_of};
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_session_opens_with_the_thirteen_parameters_and_a_cancel_key() {
+async fn a_session_opens_with_the_fifteen_parameters_and_a_cancel_key() {
     let server = Server::start().await;
     let (_client, greeting) = raw_login(&server);
     let mut names = Vec::new();
@@ -34,6 +34,8 @@ async fn a_session_opens_with_the_thirteen_parameters_and_a_cancel_key() {
         "in_hot_standby",
         "integer_datetimes",
         "is_superuser",
+        "scram_iterations",
+        "search_path",
         "server_encoding",
         "server_version",
         "session_authorization",
@@ -51,6 +53,9 @@ async fn a_changed_parameter_is_reported() {
     let messages = client.ask("SET TIME ZONE 'Europe/Berlin'");
     let status = messages.iter().find(|m| m.tag == 'S').expect("a ParameterStatus");
     assert_eq!(status.body, b"TimeZone\0Europe/Berlin\0");
+    // A pooler gives each client its own search path back.
+    let messages = client.ask("SET search_path = tenant");
+    assert_eq!(messages.iter().find(|m| m.tag == 'S').expect("a ParameterStatus").body, b"search_path\0tenant\0");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -44,6 +44,7 @@ pub(super) fn of_any_kind(name: &str, value: &str, now: &Variables) -> Result<(S
     };
     let stored = match definition.kind {
         Kind::Fixed => return Err(fixed(definition.name)),
+        Kind::Bool if definition.name == "log_connections" && is_on(value).is_none() => connection_aspects(value)?,
         Kind::Bool => boolean(definition.name, value)?,
         Kind::Int { min, max, unit } => unit::integer(definition.name, value, (min, max), unit)?,
         Kind::Real { min, max, unit } => unit::real(definition.name, value, (min, max), unit)?,
@@ -72,6 +73,19 @@ fn boolean(name: &str, value: &str) -> Result<String> {
             let message = format!("parameter \"{name}\" requires a Boolean value");
             Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
         }
+    }
+}
+
+/// PostgreSQL 18 takes a list of the steps of a connection to log. Each of them turns on the one line that a login has here.
+fn connection_aspects(list: &str) -> Result<String> {
+    let is_known = |aspect: &str| {
+        let known = ["all", "authentication", "authorization", "receipt", "setup_durations"];
+        known.iter().any(|known| known.eq_ignore_ascii_case(aspect.trim()))
+    };
+    match list.trim() {
+        "" => Ok("off".to_owned()),
+        aspects if aspects.split(',').all(is_known) => Ok("on".to_owned()),
+        _ => Err(invalid("log_connections", list)),
     }
 }
 

@@ -225,7 +225,14 @@ const DEFINITIONS: &[Definition] = &[
     var("port", Uncached, "5433", Kind::Fixed, "Sets the TCP port the server listens on."),
     var("role", effects::USER, "none", Kind::Text, "Sets the current role."),
     var("row_security", effects::ROW_SECURITY, "on", Kind::Bool, "Enable row security."),
-    var(
+    reported(
+        "scram_iterations",
+        Ignored,
+        "4096",
+        Kind::Int { min: 1, max: i32::MAX as i64, unit: Unit::None },
+        "Sets how often a new password is hashed.",
+    ),
+    reported(
         "search_path",
         effects::SEARCH_PATH,
         "\"$user\", public",

@@ -1,4 +1,4 @@
-//! PostgreSQL 15's own list of settings: `postgres.tsv`, made from its `pg_settings` by
+//! The settings of PostgreSQL 15 to 18: `postgres.tsv`, whose columns are those of `pg_settings` in
 //! `SELECT name, context, vartype, boot_val, min_val, max_val, unit, enumvals, category, short_desc`.
 
 use std::sync::LazyLock;

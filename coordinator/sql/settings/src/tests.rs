@@ -117,6 +117,21 @@ fn changes_of_reported_settings_are_told() {
 }
 
 #[test]
-fn thirteen_settings_are_reported() {
-    assert_eq!(Variables::default().reported().len(), 13);
+fn fifteen_settings_are_reported() {
+    assert_eq!(Variables::default().reported().len(), 15);
+}
+
+#[test]
+fn a_configuration_of_postgres_18_is_accepted() {
+    let mut variables = Variables::default();
+    for (name, value, shown) in [
+        ("autovacuum_worker_slots", "16", "16"),
+        ("io_method", "io_uring", "io_uring"),
+        ("log_connections", "receipt, authorization", "on"),
+        ("log_connections", "", "off"),
+    ] {
+        variables.set_configured(name, value).unwrap();
+        assert_eq!(variables.show(name).unwrap(), shown, "{name}");
+    }
+    assert_eq!(check_setting("ssl_tls13_ciphers", "TLS_AES_256_GCM_SHA384").unwrap_err().code.as_str(), "0A000");
 }
