@@ -56,8 +56,25 @@ fn privilege(catalogs: &Catalogs, object: &str, args: &[Value]) -> Result<Value>
     let Some(name) = securable(catalogs, object, name, column.as_ref())? else {
         return Ok(Value::Null);
     };
-    let holds = |asked: &Asked| catalogs.system().has_privilege(&role, object, &name, &asked.privilege, asked.to_grant);
+    let system = catalogs.system();
+    let holds = |asked: &Asked| match (object, asked.privilege.as_str()) {
+        // Every membership allows SET ROLE.
+        ("role", "SET") => system.has_privilege(&role, object, &name, "MEMBER", asked.to_grant),
+        // It cannot be granted, so only the owner has it.
+        (_, "MAINTAIN") => system.has_privilege(&role, "role", &relation_owner(catalogs, &name), "USAGE", false),
+        (_, privilege) => system.has_privilege(&role, object, &name, privilege, asked.to_grant),
+    };
     Ok(Value::Bool(wanted.iter().any(holds)))
+}
+
+/// `relation` is as [`securable`] returns it. The result is empty for one of the system, which only superusers own.
+fn relation_owner(catalogs: &Catalogs, relation: &str) -> String {
+    let owner = relation
+        .parse::<i64>()
+        .ok()
+        .and_then(|oid| catalogs.lookup_value("pg_class", "oid", &Value::Int(oid), "relowner"));
+    let name = owner.and_then(|owner| catalogs.lookup_value("pg_roles", "oid", &owner, "rolname"));
+    name.map_or_else(String::new, |name| name.as_str().to_owned())
 }
 
 /// As `SystemCatalog::has_privilege` takes it; `None` for a number that nothing has.
@@ -125,9 +142,9 @@ fn asked(object: &str, text: &str) -> Result<Asked> {
     let bare = upper.strip_suffix(" WITH GRANT OPTION").or_else(|| upper.strip_suffix(" WITH ADMIN OPTION"));
     let (privilege, to_grant) = bare.map_or((upper.as_str(), false), |privilege| (privilege, true));
     let known: &[&str] = match object {
-        "table" => &["SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "RULE"],
+        "table" => &["SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "RULE", "MAINTAIN"],
         "column" | "any column" => &["SELECT", "INSERT", "UPDATE", "REFERENCES"],
-        "role" => &["USAGE", "MEMBER"],
+        "role" => &["USAGE", "MEMBER", "SET"],
         "sequence" => &["USAGE", "SELECT", "UPDATE"],
         "schema" => &["CREATE", "USAGE"],
         "database" => &["CREATE", "TEMPORARY", "TEMP", "CONNECT"],

@@ -264,7 +264,7 @@ fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute)
     };
     let storage = match ty {
         PgType::Numeric(_) | PgType::Inet | PgType::Cidr => 'm',
-        ty if ty.len() == -1 && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => 'x',
+        ty if ty.len() == -1 && !matches!(ty, PgType::Int2Vector | PgType::OidVector | PgType::TsQuery) => 'x',
         _ => 'p',
     };
     let collation = match ty {
