@@ -23,7 +23,7 @@ write_init_scripts() {
     echo sql >init/rows.csv
     echo "INSERT INTO steps (name) VALUES ('gz')" | gzip >"init/2 b.sql.gz"
     cat >init/3.sh <<'END'
-psql -U "$POSTGRES_USER" -d "$POSTGRES_DB" -c "INSERT INTO steps (name) VALUES ('sh')"
+"${psql[@]}" -c "INSERT INTO steps (name) VALUES ('sh')"
 printf '%s\n' "app.file = 'script'" "app.option = 'script'" >>"$PGDATA/postgresql.conf"
 END
 }
@@ -53,6 +53,7 @@ check_first_start() {
     private_podman exec --user postgres "$container" sh -c ': >/tmp/gate'
     wait_for pg_isready
     expect "the server's user" 10001 "$(inside stat -c %u /proc/1)"
+    expect "the lines that say it is ready" 2 "$(private_podman logs "$container" 2>&1 | grep -c 'ready to accept connections')"
     expect "the number of warnings about the locale" 1 "$(private_podman logs "$container" 2>&1 | grep -c 'sorts by code point')"
     expect "the owner of a command's files" 10001 "$(inside sh -c 'cd /tmp && seriatim cert create --server a >&2 && stat -c %u certs')"
     expect "the settings" "script|$password|17|Asia/Tokyo" "$(query "SELECT current_setting('app.file'), current_setting('app.option'),

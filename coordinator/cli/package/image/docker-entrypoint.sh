@@ -75,7 +75,16 @@ run_postgres() {
     # A restart on a full disk must not need to write.
     cmp --silent <(configuration) seriatim/postgresql.conf || configuration >seriatim/postgresql.conf
     unset POSTGRES_PASSWORD
-    exec "$binary" embedded
+    exec "$binary" embedded > >(announce_readiness)
+}
+
+# Programs such as Testcontainers wait for these words in the log.
+announce_readiness() {
+    local line
+    while IFS= read -r line; do
+        printf '%s\n' "$line"
+        [[ "$line" != "sql listening on "* ]] || say "database system is ready to accept connections"
+    done
 }
 
 # Turns the options of the program postgres into `settings`. The server judges their names and values.

@@ -34,9 +34,11 @@ main() {
     unset PGHOSTADDR PGSERVICE PGSSLMODE
     export PGHOST="$private_host"
     create_superuser_and_database
-    for script in "$scripts"/*; do
-        if [ -e "$script" ] || [ -L "$script" ]; then (run_script "$script"); fi
-    done
+    export PGUSER="$POSTGRES_USER"
+    (
+        cd /
+        docker_process_init_files "$scripts"/*
+    )
     kill "$server"
     wait "$server"
     rm seriatim.new/{postgresql,pg_hba}.conf
@@ -110,6 +112,8 @@ start_server() {
         --data-dir "$PGDATA/seriatim.new" --sql-addr "$private_host:$PGPORT" --copy-dir "${SERIATIM_COPY_DIR:-$scripts}")
     server=$!
     until [[ "${line:-}" = "sql listening on "* ]]; do read -r -u "$announcements" line; done
+    # Programs that wait for PostgreSQL's image expect this line from both of its starts.
+    say "database system is ready to accept connections, from init scripts only"
 }
 
 # TimescaleDB's image has its extension in every database.
@@ -135,20 +139,47 @@ SELECT :'user' <> 'postgres' AS is_new_user, :'database' NOT IN (SELECT datname 
 END
 }
 
-run_script() {
-    cd /
-    export PGUSER="$POSTGRES_USER"
-    say "found $1"
-    case "$1" in
-    *.sh)
-        if [ -x "$1" ]; then "$1"; else bash -e -o pipefail -c '. "$0"' "$1"; fi
-        ;;
-    *.sql) PGDATABASE="$POSTGRES_DB" sql --file "$1" ;;
-    *.sql.gz) gzip -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
-    *.sql.xz) xz -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
-    *.sql.zst) zstd -dc "$1" | PGDATABASE="$POSTGRES_DB" sql ;;
-    *) say "it is not a script, and is skipped" ;;
-    esac
+# Init scripts know this function and the next two by their names in PostgreSQL's image.
+docker_process_init_files() {
+    local script
+    for script in "$@"; do
+        [ -e "$script" ] || [ -L "$script" ] || continue
+        say "found $script"
+        case "$script" in
+        *.sh) if [ -x "$script" ]; then "$script"; else source_script "$script"; fi ;;
+        *.sql) docker_process_sql --file "$script" ;;
+        *.sql.gz) gzip -dc "$script" | docker_process_sql ;;
+        *.sql.xz) xz -dc "$script" | docker_process_sql ;;
+        *.sql.zst) zstd -dc "$script" | docker_process_sql ;;
+        *) say "it is not a script, and is skipped" ;;
+        esac
+    done
+}
+
+docker_process_sql() {
+    sql --username "$POSTGRES_USER" --dbname "$POSTGRES_DB" "$@"
+}
+
+# file_env NAME [DEFAULT]: exports the variable, and reads it from the file that NAME_FILE names, if that is set.
+file_env() {
+    local file="$1_FILE" value="${!1:-${2:-}}"
+    if [ -n "${!file:-}" ]; then
+        [ -z "${!1:-}" ] || fail "set either $1 or $file, and not both"
+        value="$(cat -- "${!file}")"
+    fi
+    export "$1=$value"
+    unset "$file"
+}
+
+# The script shares its shell with the later ones, and so its variables. If it ended that shell, they would be skipped unnoticed.
+source_script() {
+    # shellcheck disable=SC2034 # Scripts run "${psql[@]}".
+    psql=(docker_process_sql)
+    trap 'if [ $? -eq 0 ]; then fail "an init script has called exit, and skipped the later ones; use return, or make it executable"; fi' EXIT
+    set +u
+    # shellcheck disable=SC1090 # It is the user's.
+    . "$1"
+    trap - EXIT
 }
 
 sql() {
