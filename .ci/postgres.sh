@@ -28,3 +28,9 @@ stop_postgres() {
     rm -rf "$scratch/data"
     reference=
 }
+
+# copy_from_conda FOLDER: installs it again in $scratch, because the user postgres may be unable to read the cache. A plain copy would
+# still look for its files there.
+copy_from_conda() {
+    micromamba create -y -q -p "$scratch/$1" --clone "$CARGO_TARGET_DIR/$1"
+}

@@ -11,9 +11,9 @@ touch "$scratch"/{stages,failures,skipped}
 
 # A test that `cargo test` ignores gives a reason, and the words before the reason's colon are its group. A group that is not
 # listed here would run nowhere, which fails both runs.
-groups_of_gate=("needs PostgreSQL" "needs clients" "needs root")
+groups_of_gate=("needs PostgreSQL" "needs PostgreSQL 18" "needs clients" "needs root")
 groups_of_long=("slow" "slow, with PostgreSQL" "kill points" "needs the previous release" "needs older readers"
-    "needs Zabbix" "needs dbt" "needs Prometheus' scripts" "needs PostgreSQL's specs" "needs PostgreSQL 18" "needs PostGIS"
+    "needs Zabbix" "needs dbt" "needs Prometheus' scripts" "needs PostgreSQL's specs" "needs PostGIS"
     "needs TimescaleDB" "injected bugs" "soak")
 groups_by_hand=("by hand")
 

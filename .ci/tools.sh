@@ -9,7 +9,10 @@ fi
 
 clients=(postgres python node java ruby chromium iproute prometheus victoriametrics alertmanager pgbouncer influxdb)
 tools_of_gate=("${clients[@]}" console checkers)
-tools_of_long=(readers postgres18 postgis containers linters)
+tools_of_long=(readers postgis containers linters)
+# Debian 12 lacks PostgreSQL 18. If there is no other way to get it, the gate lists its tests as skipped.
+if [ -n "${SERIATIM_POSTGRES18:-}" ] || hash micromamba 2>/dev/null; then tools_of_gate+=(postgres18); fi
+without_postgres18="The tests with PostgreSQL 18 are skipped. Install micromamba, or set SERIATIM_POSTGRES18 to the folder of its programs."
 
 console=coordinator/protocols/frontend/console
 alertmanager_templates=/usr/share/prometheus/alertmanager
@@ -52,4 +55,8 @@ lacking() {
 
 has() {
     [ -z "$(lacking "$@")" ]
+}
+
+gate_has_postgres18() {
+    [[ " ${tools_of_gate[*]} " == *" postgres18 "* ]]
 }

@@ -41,6 +41,11 @@ jobs:
         with:
           path: ${{ env.CARGO_TARGET_DIR }}
           key: gate-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/*') }}
+      # The gate gets PostgreSQL 18 through it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Let root use the runner's checkout
         run: git config --global safe.directory '*'
       - run: rustup component add clippy rustfmt
