@@ -54,7 +54,7 @@ check_first_start() {
     wait_for pg_isready
     expect "the server's user" 10001 "$(inside stat -c %u /proc/1)"
     expect "the lines that say it is ready" 2 "$(private_podman logs "$container" 2>&1 | grep -c 'ready to accept connections')"
-    expect "the number of warnings about the locale" 1 "$(private_podman logs "$container" 2>&1 | grep -c 'sorts by code point')"
+    expect "the order of the locale" t "$(query "SELECT 'a' < 'B'")"
     expect "the owner of a command's files" 10001 "$(inside sh -c 'cd /tmp && seriatim cert create --server a >&2 && stat -c %u certs')"
     expect "the settings" "script|$password|17|Asia/Tokyo" "$(query "SELECT current_setting('app.file'), current_setting('app.option'),
         current_setting('max_connections'), current_setting('TimeZone')")"

@@ -50,12 +50,14 @@ main() {
 }
 
 # An argument is accepted only if Seriatim does what it asks for, or if it changes neither answers nor logins.
-# A locale only gets a warning, because PostgreSQL's image has en_US.utf8 even without an argument.
+# Of a locale, only the order of texts is taken.
 read_initdb_arguments() {
-    local words
+    local words provider=libc
+    local -A locales=()
     loopback_method=trust
     words="$(xargs getopt --name POSTGRES_INITDB_ARGS --options A:E:kNX: --longoptions auth:,auth-host:,auth-local:,encoding: \
         --longoptions locale:,lc-collate:,lc-ctype:,lc-messages:,lc-monetary:,lc-numeric:,lc-time:,no-locale \
+        --longoptions locale-provider:,icu-locale:,builtin-locale: \
         --longoptions data-checksums,no-data-checksums,no-sync,waldir:,wal-segsize: -- <<<"$1")" ||
         fail "POSTGRES_INITDB_ARGS has an argument that Seriatim does not support"
     # getopt has quoted each word.
@@ -66,15 +68,24 @@ read_initdb_arguments() {
         # Loopback takes the place of the Unix socket too, so it is trusted only if both would be.
         -A | --auth*) [ "$2" = trust ] || loopback_method="$2" ;;
         -E | --encoding) [[ "${2,,}" =~ ^(utf-?8|unicode)$ ]] || fail "POSTGRES_INITDB_ARGS has $1 $2, but the only encoding is UTF8" ;;
-        --locale | --lc-*)
-            [[ "${2,,}" =~ ^(c|posix|c\.utf-?8)$ ]] ||
-                say "warning: POSTGRES_INITDB_ARGS has $1 $2, but the only locale is C.UTF-8.
-Text sorts by code point, so \"Z\" comes before \"a\". For another order, give columns a collation."
-            ;;
+        --locale-provider) provider="$2" ;;
+        --locale | --*-locale | --lc-*) locales[${1#--}]="$2" ;;
         esac
         shift 2
     done
     [ $# -eq 1 ] || fail "POSTGRES_INITDB_ARGS has the unknown argument $2"
+    case "$provider" in
+    libc) collation="${locales[lc-collate]:-${locales[locale]:-default}}" ;;
+    icu)
+        collation="${locales[icu-locale]:-${locales[locale]:-und}}"
+        collation="${collation%%.*}"
+        collation="${collation//_/-}-x-icu"
+        ;;
+    # All its locales sort by code point.
+    builtin) collation=default ;;
+    *) fail "POSTGRES_INITDB_ARGS has the unknown locale provider $provider" ;;
+    esac
+    [[ ! "${collation,,}" =~ ^(c|posix|c\.utf-?8)$ ]] || collation=default
 }
 
 write_defaults() {
@@ -119,10 +130,14 @@ start_server() {
 # TimescaleDB's image has its extension in every database.
 create_superuser_and_database() {
     PGUSER=postgres PGDATABASE=template1 PGOPTIONS='-c default_transaction_read_only=off -c client_min_messages=warning' \
-        sql --quiet --set "has_password=$((${#POSTGRES_PASSWORD} > 0))" <<'END'
+        sql --quiet --set "has_password=$((${#POSTGRES_PASSWORD} > 0))" --set "collation=$collation" <<'END'
 \getenv user POSTGRES_USER
 \getenv password POSTGRES_PASSWORD
 \getenv database POSTGRES_DB
+SELECT :'collation' <> 'default' AS has_collation \gset
+\if :has_collation
+    ALTER SYSTEM SET seriatim.default_collation = :'collation';
+\endif
 CREATE EXTENSION IF NOT EXISTS timescaledb;
 \connect postgres
 CREATE EXTENSION IF NOT EXISTS timescaledb;

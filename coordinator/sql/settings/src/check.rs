@@ -1,6 +1,6 @@
 //! Values on their way in and out: checked and brought to the stored form, shown with their unit.
 
-use super::definitions::{DISABLE_SHORTCUTS, Kind, TIMESCALEDB_VERSION, definition};
+use super::definitions::{DEFAULT_COLLATION, DISABLE_SHORTCUTS, Kind, TIMESCALEDB_VERSION, definition};
 use super::{Variables, recorded, unit, unserved, zone};
 use proto::{Error, Result, Shortcuts, SqlState};
 
@@ -150,6 +150,10 @@ fn text(name: &str, value: &str) -> Result<String> {
         TIMESCALEDB_VERSION => match value.split('.').map(str::parse::<u8>).collect::<Vec<_>>()[..] {
             [Ok(2), Ok(minor), Ok(patch)] => Ok(format!("2.{minor}.{patch}")),
             _ => Err(invalid(name, value).hint("Write a version such as '2.22.1'.")),
+        },
+        DEFAULT_COLLATION => match types::Collation::named(value) {
+            Some(collation) => Ok(collation.name().to_owned()),
+            None => Err(invalid(name, value).hint("The table pg_collation lists all collations.")),
         },
         DISABLE_SHORTCUTS => value.parse::<Shortcuts>().map(|_| value.to_owned()),
         _ => Ok(value.to_owned()),

@@ -96,6 +96,9 @@ pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
 /// `off`: a drop of chunks reads and writes no rows, and continuous aggregates keep only what they have stored.
 pub const REFRESH_BEFORE_DROP: &str = "seriatim.refresh_before_drop";
 
+/// It takes the place of a database's locale.
+pub(super) const DEFAULT_COLLATION: &str = "seriatim.default_collation";
+
 /// `off`: sub-queries do not become joins.
 const UNNEST: &str = "seriatim.unnest";
 
@@ -274,6 +277,7 @@ const DEFINITIONS: &[Definition] = &[
         Kind::Bool,
         "Makes extract return decimals, which cannot be infinite.",
     ),
+    var(DEFAULT_COLLATION, effects::COLLATION, "default", Kind::Text, "Sets the collation of texts that have none."),
     var(
         DISABLE_SHORTCUTS,
         effects::SHORTCUTS,

@@ -31,6 +31,10 @@ pub(super) const DECIMAL_EXTRACT: Effect = Plans(|settings, value, _| settings.d
 pub(super) const PUSH_DOWN: Effect =
     Plans(|settings, value, _| settings.shortcuts = settings.shortcuts.with_push_down(value == "on"));
 
+pub(super) const COLLATION: Effect = Plans(|settings, value, _| {
+    settings.default_collation = types::Collation::named(value).filter(|own| own.is_linguistic());
+});
+
 pub(super) const SHORTCUTS: Effect = Plans(|settings, value, _| {
     settings.shortcuts.disabled |= value.parse::<Shortcuts>().unwrap_or_default().disabled;
 });

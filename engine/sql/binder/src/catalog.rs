@@ -22,6 +22,11 @@ pub trait Catalog {
         Vec::new()
     }
 
+    /// That of the texts that have none of their own. Without one, they sort by their bytes.
+    fn default_collation(&self) -> Option<Collation> {
+        None
+    }
+
     /// False until the upgrade from a release without collations is finalized. Definitions then leave out those that sort by bytes.
     fn stores_collations(&self) -> bool {
         true

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use proto::Shortcut;
 use std::hash::{Hash, Hasher};
 use std::num::NonZeroUsize;
-use types::TimeZone;
+use types::{Collation, TimeZone};
 
 const ENTRIES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 
@@ -44,6 +44,7 @@ impl Settings {
             row_security,
             is_replica,
             decimal_extract,
+            default_collation,
             similarity_thresholds,
             shortcuts,
             reported_versions,
@@ -56,6 +57,7 @@ impl Settings {
         let names = (database, user, search_path, builtins_only, reported_versions);
         let thresholds = similarity_thresholds.map(f64::to_bits);
         let binding = (time_zone, styles, row_security, is_replica, decimal_extract, thresholds, shortcuts, quota);
+        let binding = (binding, default_collation.map(Collation::oid));
         let planning = (shuffle, aggregates, parallelism);
         (names, (stage >= Stage::Binding).then_some(binding), (stage >= Stage::Planning).then_some(planning))
     }

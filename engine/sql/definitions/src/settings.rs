@@ -1,7 +1,7 @@
 //! What a statement inherits from its session.
 
 use proto::{MemoryQuota, Result, Shortcuts};
-use types::{Styles, TimeContext, TimeZone};
+use types::{Collation, Styles, TimeContext, TimeZone};
 
 /// Which joins have their rows sent from node to node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -43,6 +43,8 @@ pub struct Settings {
     pub is_replica: bool,
     /// `seriatim.decimal_extract`.
     pub decimal_extract: bool,
+    /// `seriatim.default_collation`, unless it sorts by bytes.
+    pub default_collation: Option<Collation>,
     /// Those of `pg_trgm`, for `%`, `<%` and `<<%`.
     pub similarity_thresholds: [f64; 3],
     /// Those of PostgreSQL and TimescaleDB, as numbers. They only keep cached answers of the catalogs apart.
@@ -80,6 +82,7 @@ impl Default for Settings {
             row_security: true,
             is_replica: false,
             decimal_extract: false,
+            default_collation: None,
             reported_versions: [0; 2],
             similarity_thresholds: proto::data_node::SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),

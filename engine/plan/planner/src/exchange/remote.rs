@@ -283,6 +283,7 @@ pub(crate) fn request(
         row_security: _,
         is_replica: _,
         decimal_extract: _,
+        default_collation: _,
         reported_versions: _,
         shuffle: _,
         aggregates: _,

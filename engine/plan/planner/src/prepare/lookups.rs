@@ -75,6 +75,10 @@ impl Catalog for Planner<'_> {
         self.asked(format!("collations of {relation:?}"), move |catalog| catalog.field_collations(relation))
     }
 
+    fn default_collation(&self) -> Option<Collation> {
+        self.scope.context.settings.default_collation
+    }
+
     fn stores_collations(&self) -> bool {
         self.session().stores_collations()
     }

@@ -7,9 +7,11 @@ use types::{Collation, PgType};
 
 #[derive(Debug, Clone, Default)]
 pub(super) enum Derivation {
-    /// The default collation, or none at all.
+    /// None at all, or a default collation that sorts by bytes.
     #[default]
     None,
+    /// The default collation, if it is that of a language. It gives way to any other, and is not stored.
+    Fallback(Collation),
     /// That of a column or a domain.
     Implicit(Collation),
     /// Two implicit ones.
@@ -47,6 +49,7 @@ impl Derivation {
         let differ = |a: Collation, b: Collation| a != b && (a.is_linguistic() || b.is_linguistic());
         Ok(match (self, other) {
             (Derivation::None, only) | (only, Derivation::None) => only,
+            (Derivation::Fallback(_), stronger) | (stronger, Derivation::Fallback(_)) => stronger,
             (Fields(own), Fields(others)) => {
                 Fields(own.into_iter().zip(others).map(|(a, b)| a.with(b)).collect::<Result<Vec<_>>>()?)
             }
@@ -56,6 +59,25 @@ impl Derivation {
             (Implicit(a), Implicit(b)) if differ(a, b) => Conflict(a, b),
             (first, _) => first,
         })
+    }
+
+    /// Gives `default` to the texts of a value of the type `ty` that have no collation. As in PostgreSQL, a `name` sorts by its bytes.
+    pub fn or_default(self, default: Collation, ty: &PgType) -> Derivation {
+        let element = ty.innermost().0;
+        match (self, element.row_fields()) {
+            (Derivation::Explicit(own), _) if own.is_default() => Derivation::Explicit(default),
+            (Derivation::None, _) if ty.is_collatable() && *element != PgType::Name => Derivation::Fallback(default),
+            (Derivation::None, Some(types)) => {
+                Derivation::Fields(vec![Derivation::None; types.len()]).or_default(default, ty)
+            }
+            (Derivation::Fields(mut fields), Some(types)) => {
+                for (field, (_, ty)) in fields.iter_mut().zip(types) {
+                    *field = std::mem::take(field).or_default(default, ty);
+                }
+                Derivation::Fields(fields)
+            }
+            (other, _) => other,
+        }
     }
 
     /// As a query around the expression's own sees it.
@@ -87,7 +109,7 @@ impl Derivation {
     pub fn names(&self) -> Result<Option<String>> {
         match self {
             Derivation::None => Ok(None),
-            Derivation::Implicit(own) | Derivation::Explicit(own) => {
+            Derivation::Fallback(own) | Derivation::Implicit(own) | Derivation::Explicit(own) => {
                 Ok(own.is_linguistic().then(|| own.name().to_owned()))
             }
             Derivation::Conflict(..) => {

@@ -17,15 +17,15 @@ use types::{Collation, PgType};
 
 impl Binder<'_> {
     pub(crate) fn collate_query(&mut self, query: &mut Query) -> Result<()> {
-        if self.collations.are_used { self.derive_query(query, None).map(drop) } else { Ok(()) }
+        if self.may_need_keys() { self.derive_query(query, None).map(drop) } else { Ok(()) }
     }
 
     pub(crate) fn collate_expression(&mut self, expr: &mut Expr) -> Result<()> {
-        if self.collations.are_used { self.derive(expr).map(drop) } else { Ok(()) }
+        if self.may_need_keys() { self.derive(expr).map(drop) } else { Ok(()) }
     }
 
     pub(crate) fn collate_write(&mut self, write: &mut Write) -> Result<()> {
-        if !self.collations.are_used {
+        if !self.may_need_keys() {
             return Ok(());
         }
         self.derive_ctes(&mut write.with)?;
@@ -57,6 +57,10 @@ impl Binder<'_> {
         }
         self.derive_all(exprs)?;
         write.returning.iter_mut().try_for_each(|returning| self.collate_query(&mut returning.query))
+    }
+
+    fn may_need_keys(&self) -> bool {
+        self.collations.are_used || self.environment.catalog.default_collation().is_some()
     }
 
     fn derive_ctes(&mut self, with: &mut [Cte]) -> Result<()> {
@@ -231,7 +235,11 @@ impl Binder<'_> {
 
     fn derive(&mut self, expr: &mut Expr) -> Result<Derivation> {
         let derived = self.derive_from_operands(expr)?;
-        Ok(self.derivation_of_type(&expr.ty).unwrap_or(derived))
+        let derived = self.derivation_of_type(&expr.ty).unwrap_or(derived);
+        Ok(match self.environment.catalog.default_collation() {
+            Some(default) => derived.or_default(default, &expr.ty),
+            None => derived,
+        })
     }
 
     fn derive_from_operands(&mut self, expr: &mut Expr) -> Result<Derivation> {
