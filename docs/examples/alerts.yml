@@ -147,6 +147,14 @@ groups:
           summary: "The last run of {{ $value }} jobs failed."
           description: "See timescaledb_information.job_errors."
 
+      - alert: SeriatimJobOverdue
+        expr: max by (job) (seriatim_jobs_overdue) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} jobs are overdue."
+          description: "`seriatim status` says what they wait for."
+
       - alert: SeriatimRuleFailing
         expr: max by (job) (seriatim_rules_failing) > 0
         for: 15m

@@ -1,6 +1,6 @@
 //! Users' jobs as the scheduler runs them: at the same time, as their owners, and over a failover.
 
-use crate::cluster::{Cluster, Member, Shape, scratch_dir};
+use crate::cluster::{Cluster, Member, Shape, binary, scratch_dir, until_true};
 use crate::replicas::until;
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -75,4 +75,33 @@ async fn the_stuck_jobs_of_one_role_hold_up_nobody_else_and_end_when_they_are_de
     session.run("SELECT cron.unschedule(jobid) FROM cron.job").await;
     until(&session, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'greedy'", &["0"]).await;
     until(&session, "SELECT count(*) FROM pg_locks WHERE NOT granted", &["0"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_status_reports_jobs_that_wait_for_a_place_or_for_their_last_run() {
+    let dir = scratch_dir();
+    let clock = format!("{}/clock", dir.path().display());
+    let cluster = Cluster::start_with(Shape::Embedded, &["--test-clock-file", &clock]).await;
+    let session = cluster.connect().await;
+    let overdue = || {
+        let output = binary().args(["status", "--sql-addr", &cluster.sql_addr().to_string()]).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.lines().filter(|line| line.contains("is overdue")).map(str::to_owned).collect::<Vec<_>>()
+    };
+    for statement in [
+        "CREATE PROCEDURE work(job integer, config jsonb) LANGUAGE sql AS 'SELECT pg_advisory_xact_lock_shared(1)'",
+        "SELECT pg_advisory_lock(1); SELECT add_job('work', '5 minutes'); SELECT add_job('work', '1 day') FROM generate_series(1, 15)",
+    ] {
+        session.run(statement).await;
+    }
+    until(&session, "SELECT count(*) FROM pg_locks WHERE NOT granted", &["16"]).await;
+    session.run("SELECT add_job('work', '1 day', initial_start => now() + interval '10 minutes')").await;
+    assert_eq!(overdue(), [""; 0]);
+    std::fs::write(&clock, "1800").unwrap();
+    until_true("both are overdue", async || overdue().len() == 2).await;
+    let lines = overdue();
+    assert!(lines[0].contains("job 1000 (call of work)") && lines[0].contains("last run has not ended"), "{lines:?}");
+    assert!(lines[1].contains("job 1016 (call of work)") && lines[1].contains("places"), "{lines:?}");
+    session.run("SELECT pg_advisory_unlock(1)").await;
+    until_true("none is overdue", async || overdue().is_empty()).await;
 }

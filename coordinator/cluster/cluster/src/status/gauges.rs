@@ -53,6 +53,9 @@ const OF_CLUSTER: &[Definition<ClusterStatus>] = &[
         Some(all.oldest_transaction.as_ref().map_or(0.0, |oldest| oldest.age_seconds))
     }),
     ("seriatim_jobs_failing", "Jobs whose last run failed.", |all| Some(all.failing_jobs.len() as f64)),
+    ("seriatim_jobs_overdue", "Jobs that should have started over a minute ago, up to 100.", |all| {
+        Some(all.overdue_jobs.0.len() as f64)
+    }),
     ("seriatim_rules_failing", "Rules whose last evaluation failed.", |all| Some(all.rules.failing_count as f64)),
     ("seriatim_alertmanagers_failing", "Alertmanagers that have not taken some alert.", |all| {
         Some(all.rules.failing_alertmanagers.len() as f64)

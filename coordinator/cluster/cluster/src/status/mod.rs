@@ -16,6 +16,7 @@ pub use problems::{Health, Problem, Report};
 pub use roster::{MemberReport, Roster};
 pub use units::{age, bytes};
 
+use crate::OverdueJobs;
 use crate::slots::ListedSlot;
 use crate::tier::TierStatus;
 use catalog::Restorable;
@@ -38,6 +39,8 @@ pub struct ClusterStatus {
     pub failing_jobs: Vec<FailingJob>,
     #[serde(default)]
     pub paused_jobs: Vec<PausedJob>,
+    #[serde(default)]
+    pub overdue_jobs: OverdueJobs,
     #[serde(default)]
     pub rules: RulesReport,
     /// `None` before the first backup.

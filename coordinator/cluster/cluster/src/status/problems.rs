@@ -1,6 +1,7 @@
 //! What in a status needs an operator, and what to do about it. The alert rules in `docs/examples` have the same limits.
 
 use super::{ClusterStatus, FailingAlertmanager, FailingRule, PausedJob, age, bytes};
+use crate::OverdueJob;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -266,6 +267,7 @@ impl Problems {
             let purpose = job.purpose.as_ref().map(|purpose| format!(" ({purpose})")).unwrap_or_default();
             self.warn(format!("the last run of job {} failed{purpose}", job.id), &remedy);
         }
+        self.0.extend(status.overdue_jobs.0.iter().map(OverdueJob::problem));
         for PausedJob { id, database, purpose, paused_by } in &status.paused_jobs {
             let remedy = format!(
                 "In database {database}, alter_job({id}, scheduled => true) resumes it, and scheduled => false ends this reminder."

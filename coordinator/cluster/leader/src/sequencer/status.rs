@@ -47,6 +47,7 @@ impl Sequencer {
                 .map(|(since_us, pid)| OldestTransaction { pid, age_seconds: age_seconds(since_us) }),
             failing_jobs: failing_jobs(&catalog),
             paused_jobs: paused_jobs(&catalog),
+            overdue_jobs: self.overdue_jobs.lock().clone(),
             rules: self.rules_report.get().map(|report| report()).unwrap_or_default(),
             backup_age_seconds: catalog.last_backup_us().map(age_seconds),
             history_seconds,
