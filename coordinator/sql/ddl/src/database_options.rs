@@ -6,12 +6,14 @@ use proto::{Error, Result, SqlState};
 use service::Notice;
 use syntax::ast::DefElem;
 
-const KNOWN: [&str; 16] = [
+const KNOWN: [&str; 18] = [
     "allow_connections",
+    "builtin_locale",
     "collation_version",
     "connection_limit",
     "encoding",
     "icu_locale",
+    "icu_rules",
     "is_template",
     "lc_collate",
     "lc_ctype",
@@ -62,15 +64,15 @@ fn check(name: &str, value: &str) -> Result<Option<Notice>> {
     };
     match (name, value.to_lowercase().as_str()) {
         ("encoding", "utf8" | "utf-8" | "utf_8" | "unicode" | "6")
-        | ("locale" | "lc_collate" | "lc_ctype", "c.utf-8" | "c.utf8")
+        | ("locale" | "builtin_locale" | "lc_collate" | "lc_ctype", "c.utf-8" | "c.utf8")
         | ("lc_collate", "c" | "posix")
-        | ("locale_provider", "libc")
+        | ("locale_provider", "libc" | "builtin")
         | ("strategy", "wal_log" | "file_copy")
         | ("tablespace", "pg_default")
         | ("allow_connections", "true" | "on" | "1")
         | ("is_template", "false" | "off" | "0")
         | ("connection_limit", "-1") => Ok(None),
-        ("locale" | "lc_ctype", "c" | "posix") => Ok(Some(
+        ("locale" | "builtin_locale" | "lc_ctype", "c" | "posix") => Ok(Some(
             Notice::notice("the database has the locale \"C.UTF-8\"")
                 .detail("Text is sorted as in \"C\", but letters outside ASCII have upper and lower case too."),
         )),
@@ -78,9 +80,9 @@ fn check(name: &str, value: &str) -> Result<Option<Notice>> {
             Ok(Some(Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, "LOCATION is not supported anymore")))
         }
         ("encoding", _) => refused("Every database has the encoding UTF8."),
-        ("locale" | "lc_collate" | "lc_ctype" | "locale_provider" | "icu_locale" | "collation_version", _) => {
-            refused("Every database has the locale C.UTF-8, which sorts text by its bytes.")
-        }
+        ("locale" | "lc_collate" | "lc_ctype" | "locale_provider" | "icu_locale" | "collation_version", _) => refused(
+            "Every database has the locale C.UTF-8. For another order, use ALTER DATABASE … SET seriatim.default_collation.",
+        ),
         ("connection_limit", _) => refused("Limit the connections of roles instead."),
         ("allow_connections", _) => refused("Revoke the privilege CONNECT instead."),
         ("strategy", _) => Err(invalid_value(format!("invalid create database strategy \"{value}\""))),
