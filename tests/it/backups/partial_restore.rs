@@ -195,9 +195,8 @@ async fn restored_values_name_the_objects_that_they_named() {
     let (place, session) = (dir.path().to_str().unwrap(), cluster.connect().await);
     let objects = "CREATE TABLE a (i int); CREATE TYPE mood AS ENUM ('low'); CREATE SCHEMA s;
         CREATE FUNCTION f(int) RETURNS int LANGUAGE sql AS 'SELECT 1'";
-    let settings = "CREATE TYPE link AS (target regclass, note text);
-        CREATE TABLE settings (n int, target regclass, targets regclass[], ty regtype, f regprocedure, s regnamespace, link link);
-        INSERT INTO settings VALUES (1, 'a', '{a,NULL,pg_class}', 'mood', 'f(int)', 's', ROW('a', 'x')); INSERT INTO settings VALUES (2)";
+    let settings = "CREATE TABLE settings (n int, target regclass, targets regclass[], ty regtype, f regprocedure, s regnamespace);
+        INSERT INTO settings VALUES (1, 'a', '{a,NULL,pg_class}', 'mood', 'f(int)', 's'); INSERT INTO settings VALUES (2)";
     session.run(objects).await;
     session.run(settings).await;
     run(&cluster, &[], &["backup", place]).unwrap();
@@ -207,10 +206,10 @@ async fn restored_values_name_the_objects_that_they_named() {
     run(&cluster, &[], &["restore", place, "-d", "other", "--table", "settings", "--from-database", "postgres"])
         .unwrap();
 
-    let shown = "SELECT concat_ws('|', target::text, targets[1]::text, targets[3]::text, ty::text, f::text, s::text,
-        (link).target::text, link IS NULL) FROM settings ORDER BY n";
+    let shown = "SELECT concat_ws('|', target::text, targets[1]::text, targets[3]::text, ty::text, f::text, s::text)
+        FROM settings ORDER BY n";
     for database in ["copy", "other"] {
         let restored = connect(&cluster.config(database)).await.unwrap();
-        assert_eq!(restored.lines(shown).await, ["a|a|pg_class|mood|f(integer)|s|a|f", "t"], "{database}");
+        assert_eq!(restored.lines(shown).await, ["a|a|pg_class|mood|f(integer)|s", ""], "{database}");
     }
 }

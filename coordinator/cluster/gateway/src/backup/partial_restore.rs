@@ -148,7 +148,7 @@ impl Transaction {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("the rows do not fit the table: {error}"))
         })?;
         if let Some(restored) = self.restored() {
-            rows = renumbered_rows(&table, rows, &|oid| restored.new_oids.oid(oid))?;
+            rows = renumbered_rows(&table, rows, &|oid| restored.new_oids.oid(oid));
         }
         let count = self.write(&table, rows).await?;
         // They met the exclusion constraints when they were backed up, and the table has no other rows.
