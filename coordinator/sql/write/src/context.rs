@@ -175,9 +175,8 @@ impl QueryPlan {
         self.columns.clone()
     }
 
-    /// For other sessions too. `None` for one that causes a warning.
-    pub fn shared(self) -> Option<QueryPlan> {
-        let prepared = Some(self.prepared).filter(|prepared| prepared.warnings().is_empty())?.shared();
-        Some(QueryPlan { prepared, columns: self.columns })
+    /// For other sessions too.
+    pub fn shared(self) -> QueryPlan {
+        QueryPlan { prepared: self.prepared.shared(), ..self }
     }
 }

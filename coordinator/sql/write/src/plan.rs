@@ -22,7 +22,7 @@ use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{Demand, TableDef};
 use gateway::RowTurn;
 use proto::{Error, Result, Shortcut, SqlState};
-use service::{Notice, Outcome, OutputColumn, Tag};
+use service::{Outcome, OutputColumn, Tag};
 use std::sync::Arc;
 use syntax::ast::{InsertStmt, Statement};
 use types::PgType;
@@ -45,7 +45,6 @@ pub struct WritePlan {
     variables: Arc<Variables>,
     /// It may call functions that have effects or run statements.
     calls_session: bool,
-    has_warnings: bool,
 }
 
 #[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
@@ -95,7 +94,6 @@ pub async fn prepare(
             returning: None,
             basis: None,
             variables: Arc::clone(variables),
-            has_warnings: false,
         });
     }
     let bind = |environment: &Environment| bind_write(statement, declared, &Environment { variables, ..*environment });
@@ -136,11 +134,9 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
         params: bound.parameters.clone(),
         basis: None,
         variables: Arc::default(),
-        has_warnings: !bound.warnings.is_empty(),
     };
     session.check_writable(plan.writing().command())?;
     plan.target().check_rights(session).await?;
-    bound.warnings.iter().for_each(|warning| session.notice(Notice::warning(warning.code, &warning.message)));
     Ok(plan)
 }
 
@@ -180,12 +176,12 @@ impl WritePlan {
         self.returning.as_ref().map(|returning| returning.query.columns())
     }
 
-    /// For other sessions too. `None` when it depends on who asks, or causes a warning.
-    pub fn shared(mut self) -> Option<WritePlan> {
+    /// For other sessions too.
+    pub fn shared(mut self) -> WritePlan {
         for query in self.action.queries().into_iter().chain(self.returning.as_mut().map(|it| &mut it.query)) {
-            *query = query.clone().shared()?;
+            *query = query.clone().shared();
         }
-        (!self.has_warnings).then_some(self)
+        self
     }
 
     /// The rows of an INSERT of constants; `None` for another plan.

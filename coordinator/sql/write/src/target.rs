@@ -127,7 +127,7 @@ pub(crate) fn system_target(table: &TableDef) -> tree::Target {
 
 pub(crate) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
     let write = Write { with: Vec::new(), target, action, returning: None };
-    let (parameters, origins, warnings) = Default::default();
+    let (parameters, origins) = Default::default();
     let (domains, passed) = (Vec::new(), binder::PassedColumns::default());
     BoundWrite {
         write,
@@ -136,7 +136,6 @@ pub(crate) fn system_write(target: tree::Target, action: Action) -> BoundWrite {
         domains,
         collations: Vec::new(),
         passed,
-        warnings,
         reads_clock: false,
         reads_zone: false,
     }

@@ -46,7 +46,7 @@ mod visibility;
 mod whole_rows;
 mod write;
 
-use proto::{Error, Result};
+use proto::Result;
 use scope::{ColumnFacts, Level};
 use std::collections::{HashMap, HashSet};
 use syntax::ast;
@@ -94,7 +94,6 @@ pub struct BoundQuery {
     pub domains: Vec<Option<DomainRef>>,
     /// As `domains`. `None` is the default collation.
     pub collations: Vec<Option<Collation>>,
-    pub warnings: Vec<Error>,
     /// A constant was `'now'`, `'today'` or the like.
     pub reads_clock: bool,
     /// A constant was about time, so it might be read differently in another zone or style.
@@ -192,7 +191,6 @@ struct Binder<'a> {
     /// The literal that could not be read, so that the error can point to it.
     unreadable_literal: Option<String>,
     user_casts: std::cell::OnceCell<routines::UserCasts>,
-    warnings: Vec<Error>,
     reads_clock: bool,
     reads_zone: bool,
 }
@@ -221,7 +219,6 @@ impl<'a> Binder<'a> {
             unrepeatable_count: 0,
             unreadable_literal: None,
             user_casts: std::cell::OnceCell::new(),
-            warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,
         }
@@ -239,7 +236,6 @@ impl<'a> Binder<'a> {
             query,
             parameters,
             origins,
-            warnings: self.warnings.clone(),
             reads_clock,
             reads_zone,
             written: None,

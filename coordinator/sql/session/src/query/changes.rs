@@ -62,7 +62,7 @@ impl WindowReader {
             if self.plans.len() >= PLANS_MAX {
                 self.plans.clear();
             }
-            self.plans.insert(table.id, (query, QueryPlan { prepared: plan.prepared.shared(), ..plan }));
+            self.plans.insert(table.id, (query, plan.shared()));
         }
         Ok(rows_with(session, &self.plans[&table.id].1, &[], &own).await?.1)
     }

@@ -23,7 +23,7 @@ use crate::scope::nodes::{ClusterNodes, with_failover};
 use crate::scope::relations::StatementRelations;
 use crate::scope::system::System;
 use crate::session::Session;
-use crate::state::{Client, Start, TransactionState};
+use crate::state::Start;
 use calls::{answering, served};
 use catalog::{CatalogState, Relation as Found};
 use cluster::{Reads, Snapshot};
@@ -33,7 +33,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContext, TextForm};
 use proto::{Error, Result, SqlState};
 use resources::interrupt::stop_if_interrupted;
-use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
+use service::{Outcome, OutputColumn, RowStream, Tag};
 use std::sync::Arc;
 use syntax::ast::Statement;
 use types::PgType;
@@ -65,7 +65,7 @@ pub async fn check_definition(session: &mut Session, query: Arc<dyn Bindable>, c
     }
     let prepared = session.server.engine.prepare_bindable(query, &context);
     stop_if_interrupted().await;
-    prepared?.warnings().iter().for_each(|warning| warn_once(&mut session.client, &session.txn, warning));
+    prepared?;
     relations.check_accessible(session.txn.current_user())
 }
 
@@ -79,17 +79,8 @@ async fn prepared(
     stop_if_interrupted().await;
     let prepared = prepared?;
     relations.check_readable(session.txn.current_user())?;
-    prepared.warnings().iter().for_each(|warning| warn_once(&mut session.client, &session.txn, warning));
     let columns = prepared.columns().iter().map(|column| output_column(&relations.catalog, column)).collect();
     Ok(QueryPlan { prepared, columns })
-}
-
-/// A statement that writes prepares the same expression in several queries.
-fn warn_once(client: &mut Client, txn: &TransactionState, warning: &Error) {
-    let notice = Notice::warning(warning.code, &warning.message);
-    if !client.notices.contains(&notice) {
-        client.notice(txn, notice);
-    }
 }
 
 fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> OutputColumn {

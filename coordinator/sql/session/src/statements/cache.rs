@@ -295,7 +295,7 @@ impl CacheKey {
     }
 }
 
-/// `None` when the plan depends on who asks.
+/// `None` for a statement that is neither a write nor a query without row locks.
 async fn shared_plan(
     session: &mut Session,
     statement: &Statement,
@@ -303,14 +303,14 @@ async fn shared_plan(
 ) -> Result<Option<SharedPlan>> {
     if statement.is_write() {
         let plan = write::prepare(session, statement, declared, &Arc::default(), write::Way::Shortest).await?.shared();
-        return Ok(plan.map(|plan| SharedPlan::Write(Arc::new(plan))));
+        return Ok(Some(SharedPlan::Write(Arc::new(plan))));
     }
     let Statement::Select(query) = statement else { return Ok(None) };
     if !query.locks.is_empty() {
         return Ok(None);
     }
     let plan = query::prepare(session, statement, declared).await?.shared();
-    Ok(plan.map(|plan| SharedPlan::Query(Arc::new(plan))))
+    Ok(Some(SharedPlan::Query(Arc::new(plan))))
 }
 
 /// The body of a statement that the statement cache does not have yet, but may keep.

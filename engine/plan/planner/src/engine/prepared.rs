@@ -40,7 +40,6 @@ pub struct Prepared {
     pub(super) now_us: Option<i64>,
     /// Lowering needs the values of its parameters, as for the offset of a window frame. `plan` only tells its columns then.
     pub(super) reads_parameters: bool,
-    pub(super) warnings: Vec<Error>,
     /// The memory for optimizing its plan.
     pub(super) plan_bytes: usize,
 }
@@ -53,11 +52,6 @@ impl Prepared {
 
     pub fn columns(&self) -> &[OutputColumn] {
         &self.columns
-    }
-
-    /// What the client is to be warned of, once.
-    pub fn warnings(&self) -> &[Error] {
-        &self.warnings
     }
 
     /// Whether it calls a function that the session's task must answer.

@@ -56,7 +56,6 @@ impl Engine {
                 settings: Arc::new(context.settings.key(Stage::Binding)),
                 now_us: planned.reads_clock.then_some(context.settings.now_us),
                 reads_parameters: planned.reads_parameters,
-                warnings: planned.warnings,
             })
         })
     }

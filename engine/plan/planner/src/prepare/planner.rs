@@ -67,8 +67,6 @@ pub(crate) struct Planned {
     pub plan: LogicalPlan,
     pub params: Vec<PgType>,
     pub columns: Vec<OutputColumn>,
-    /// The binder's warnings about the statement itself, not about its views.
-    pub warnings: Vec<Error>,
     /// The plan holds values that depend on the current time, such as `'today'`.
     pub reads_clock: bool,
     /// The plan holds values of parameters, or stand-ins for them. It may only be run if it was made [`Planner::with_parameters`].
@@ -144,7 +142,6 @@ impl<'a> Planner<'a> {
             plan,
             params,
             columns,
-            warnings: bound.warnings,
             reads_clock: self.reads_clock.get(),
             reads_parameters: self.reads_parameters.get(),
         })

@@ -46,7 +46,6 @@ pub struct BoundWrite {
     /// As [`BoundQuery::collations`], for RETURNING.
     pub collations: Vec<Option<Collation>>,
     pub passed: PassedColumns,
-    pub warnings: Vec<Error>,
     /// As [`BoundQuery::reads_clock`].
     pub reads_clock: bool,
     /// As [`BoundQuery::reads_zone`].
@@ -81,7 +80,6 @@ impl BoundQuery {
             origins,
             domains: Vec::new(),
             collations: Vec::new(),
-            warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,
             written: None,
@@ -143,7 +141,7 @@ impl Binder<'_> {
             Some(origin)
         };
         let origins = write.returning.iter().flat_map(|returning| &returning.query.columns).map(origin).collect();
-        let (parameters, warnings) = (self.parameter_types(announced_count)?, self.warnings.clone());
+        let parameters = self.parameter_types(announced_count)?;
         Ok(BoundWrite {
             domains: write.returning.iter().flat_map(|returning| self.domains_of_columns(&returning.query)).collect(),
             collations: write.returning.iter().flat_map(|own| self.collations_of_columns(&own.query.columns)).collect(),
@@ -151,7 +149,6 @@ impl Binder<'_> {
             write,
             parameters,
             origins,
-            warnings,
             reads_clock: self.reads_clock,
             reads_zone: self.reads_zone,
         })
