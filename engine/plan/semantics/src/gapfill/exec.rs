@@ -42,7 +42,7 @@ impl GapFillExec {
     pub fn new(input: Plan, filling: Filling) -> Result<GapFillExec> {
         let columns = input.schema().fields().len();
         let named = filling.groups.iter().chain(filling.fills.iter().map(|fill| &fill.column)).chain([&filling.time]);
-        if named.copied().any(|column| column >= columns) {
+        if named.chain(&filling.labels).copied().any(|column| column >= columns) {
             return Err(functions::raise(proto::Error::internal("gaps of columns that are not there")));
         }
         let keys = filling.groups.iter().chain([&filling.time]);

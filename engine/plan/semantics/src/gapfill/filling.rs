@@ -10,6 +10,10 @@ pub struct Filling {
     pub time: usize,
     /// The input columns that rows of one series share.
     pub groups: Vec<usize>,
+    /// The input columns that name a series but may be written differently in its rows, as `1.0` and `1.00` are. Their keys are
+    /// among the `groups`, and a gap has the values of the series' first row.
+    #[serde(default)]
+    pub labels: Vec<usize>,
     pub grid: Grid,
     /// In the first bucket to be made, and before which the last one starts. In units of the time column.
     pub start: i64,

@@ -88,7 +88,7 @@ impl Made {
                     )?,
                     (How::Interpolate, None) => new_null_array(ty, times.len()),
                 },
-                None if filling.groups.contains(&index) => picked(&members)?,
+                None if filling.groups.contains(&index) || filling.labels.contains(&index) => picked(&members)?,
                 None => picked(&rows)?,
             });
         }

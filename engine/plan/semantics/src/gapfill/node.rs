@@ -14,6 +14,8 @@ pub struct GapFill {
     pub input: LogicalPlan,
     pub time: usize,
     pub groups: Vec<usize>,
+    /// As [`super::Filling::labels`].
+    pub labels: Vec<usize>,
     pub fills: Vec<Fill>,
     pub width: Expr,
     pub zone: Option<Expr>,
@@ -42,8 +44,8 @@ impl GapFill {
         zone: Option<Expr>,
     ) -> Result<GapFill> {
         let schema = schema_of(&input, &[])?;
-        let (fills, start, finish) = Default::default();
-        Ok(GapFill { input, time, groups, fills, width, zone, start, finish, schema })
+        let (labels, fills, start, finish) = Default::default();
+        Ok(GapFill { input, time, groups, labels, fills, width, zone, start, finish, schema })
     }
 
     /// The same over another input, whose first columns are those of this one's.
@@ -64,7 +66,7 @@ fn schema_of(input: &LogicalPlan, fills: &[Fill]) -> Result<DFSchemaRef> {
 }
 
 functions::hashed_by!(GapFill, |it| {
-    (&it.input, it.time, &it.groups, &it.fills, &it.width, &it.zone, &it.start, &it.finish)
+    (&it.input, it.time, &it.groups, &it.labels, &it.fills, &it.width, &it.zone, &it.start, &it.finish)
 });
 
 incomparable!(GapFill);

@@ -49,8 +49,8 @@ fn operator(fill: &GapFill, input: &Plan, compile: Compile<'_>, config: &ConfigO
     let extent = Extent { start: edges(&fill.start)?, finish: edges(&fill.finish)?, ty };
     let waits = extent.start.iter().chain(&extent.finish).any(|edge| !edge.value.is::<Literal>());
     let (start, finish) = if waits { (0, 0) } else { extent.start_and_finish(config)? };
-    let filling =
-        Filling { time: fill.time, groups: fill.groups.clone(), grid, start, finish, fills: fill.fills.clone() };
+    let (groups, labels, fills) = (fill.groups.clone(), fill.labels.clone(), fill.fills.clone());
+    let filling = Filling { time: fill.time, groups, labels, grid, start, finish, fills };
     Ok(Arc::new(GapFillExec::new(Arc::clone(input), filling)?.within(waits.then(|| Arc::new(extent)))))
 }
 

@@ -22,7 +22,15 @@ fn filling(keyed: bool) -> Filling {
         [How::Carry { over_null: false, marked: true }, How::Carry { over_null: true, marked: true }, How::Interpolate];
     let fills = ways.into_iter().enumerate().map(|(index, how)| Fill { column: 3 + index, how }).collect();
     let groups = if keyed { vec![0] } else { vec![] };
-    Filling { time: 1, groups, grid: Grid::Integers { period: WIDTH }, start: START, finish: FINISH, fills }
+    Filling {
+        time: 1,
+        groups,
+        labels: Vec::new(),
+        grid: Grid::Integers { period: WIDTH },
+        start: START,
+        finish: FINISH,
+        fills,
+    }
 }
 
 fn batch(rows: &[Row]) -> RecordBatch {

@@ -6,6 +6,7 @@
 //! It is valid when keys compare as their values do in PostgreSQL, and no result shows a key. DataFusion groups the two zeros of floats as
 //! one, but sorts `-0` before `0`. So floats get a key only where a later key orders the ties, or where ties are peers.
 
+use super::fill_gaps::has_bucket;
 use aggregates::Kind;
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
@@ -117,9 +118,8 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), changed))
         }
         LogicalPlan::Aggregate(_) => within_calls(plan)?.transform_data(|plan| match plan {
-            LogicalPlan::Aggregate(aggregate) if groups_by_keys(&aggregate.group_expr, aggregate.input.schema()) => {
-                Ok(Transformed::yes(grouped_by_keys(aggregate)?))
-            }
+            // The groups of gap filling get their keys from `fill_gaps`, which must first see which columns they are.
+            LogicalPlan::Aggregate(aggregate) if !has_bucket(&aggregate) => with_group_keys(aggregate),
             plan => Ok(Transformed::no(plan)),
         }),
         LogicalPlan::Distinct(Distinct::All(input))
@@ -148,6 +148,19 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         LogicalPlan::Window(_) => within_calls(plan),
         plan => Ok(Transformed::no(plan)),
     }
+}
+
+/// The aggregation with the same columns, grouped by keys where its groups need them.
+pub(super) fn with_group_keys(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
+    match groups_by_keys(&aggregate.group_expr, aggregate.input.schema()) {
+        true => grouped_by_keys(aggregate).map(Transformed::yes),
+        false => Ok(Transformed::no(LogicalPlan::Aggregate(aggregate))),
+    }
+}
+
+/// For an operator that tells values apart by their bytes. `None` if equal values are written alike.
+pub(super) fn exact_key(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
+    group_key(expr, schema).or_else(|| has_two_zeros(expr, schema).then(|| applied(CANONICAL, expr, None)))
 }
 
 fn groups_by_keys(exprs: &[Expr], schema: &DFSchema) -> bool {

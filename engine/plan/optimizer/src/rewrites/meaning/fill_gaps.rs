@@ -7,7 +7,9 @@
 //! It is valid when the only such call is itself a group key, and its width and range read no row. Other groupings by it are refused. It
 //! must run when all types are known, and while WHERE still stands where it was written.
 
+use super::compare_by_keys::with_group_keys;
 use super::gap_neighbors::interpolated;
+use super::gap_series::with_series_keys;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
@@ -15,6 +17,8 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, Extension, Filter, JoinType, LogicalPlan, Projection, Sort, Union, Window, when,
 };
+use datafusion::optimizer::AnalyzerRule;
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use functions::time::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
 use functions::{call, raise};
 use proto::{Error, SqlState};
@@ -25,16 +29,13 @@ use semantics::gapfill::{RANGE_HINT, invalid};
 use semantics::plans::{any_node, replace_up};
 use std::sync::Arc;
 
-pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-    let has_bucket = |node: &LogicalPlan| {
-        let LogicalPlan::Aggregate(aggregate) = node else { return false };
-        aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| calls(expr, is_bucket) > 0)
-    };
-    if !any_node(&plan, has_bucket) {
+pub fn fill_gaps(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+    let fills = |node: &LogicalPlan| matches!(node, LogicalPlan::Aggregate(aggregate) if has_bucket(aggregate));
+    if !any_node(&plan, fills) {
         return Ok(plan);
     }
     let mut filled = false;
-    plan.transform_up_with_subqueries(|node| {
+    let plan = plan.transform_up_with_subqueries(|node| {
         let node = rewritten(node)?;
         filled |= node.transformed;
         // What could not be NULL can be in a gap.
@@ -42,8 +43,18 @@ pub fn fill_gaps(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
             true => Ok(Transformed::yes(with_schema_anew(node.data)?)),
             false => Ok(node),
         }
-    })
-    .data()
+    })?;
+    let keyed = plan.data.transform_up_with_subqueries(|node| {
+        let keyed = gap_fill(&node).map(with_series_keys).transpose()?.flatten();
+        Ok(keyed.map_or_else(|| Transformed::no(node), Transformed::yes))
+    })?;
+    // The calls that compute the keys were added after the types of arguments were adjusted.
+    if keyed.transformed { TypeCoercion::new().analyze(keyed.data, config) } else { Ok(keyed.data) }
+}
+
+/// Whether it calls `time_bucket_gapfill`.
+pub(super) fn has_bucket(aggregate: &Aggregate) -> bool {
+    aggregate.group_expr.iter().chain(&aggregate.aggr_expr).any(|expr| calls(expr, is_bucket) > 0)
 }
 
 /// What a plan's columns are, after those below it have changed.
@@ -121,7 +132,7 @@ fn rewritten(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     }
 }
 
-fn extension(fill: GapFill) -> LogicalPlan {
+pub(super) fn extension(fill: GapFill) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(fill) })
 }
 
@@ -183,7 +194,7 @@ fn grouped(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
     let (qualifier, field) = schema.qualified_field(time);
     group_expr[time] = bucket.alias_qualified(qualifier.cloned(), field.name());
     let groups = (0..group_expr.len()).filter(|index| *index != time).collect();
-    let inner = LogicalPlan::Aggregate(Aggregate::try_new(input, group_expr, aggr_expr)?);
+    let inner = with_group_keys(Aggregate::try_new(input, group_expr, aggr_expr)?)?.data;
     let mut fill = GapFill::new(inner, time, groups, width, zone)?;
     (fill.start, fill.finish) = (start, finish);
     Ok(Transformed::yes(extension(fill)))

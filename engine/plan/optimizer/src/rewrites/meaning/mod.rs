@@ -5,6 +5,7 @@ pub mod equate_signed_zeros;
 pub(super) mod fill_gaps;
 mod frames;
 mod gap_neighbors;
+mod gap_series;
 pub(super) mod keep_null_types;
 pub(super) mod restore_union_names;
 pub(super) mod wrap_window_calls;
