@@ -5,10 +5,12 @@ use super::functions::unchecked_columns;
 use crate::expr::Called;
 use crate::scope::Role;
 use crate::{Binder, Writable, errors, relation_domains};
-use proto::Result;
+use proto::{Result, TableId};
 use syntax::ast::{self, Alias, Const, ExprKind, FuncArg};
 use tree::{RelationName, Rows, StoredRelation};
 use types::PgType;
+
+type Fields = Vec<(String, PgType)>;
 
 impl Binder<'_> {
     /// `None` for any other call.
@@ -31,7 +33,7 @@ impl Binder<'_> {
         }
         let (schema, own) = self.qualified(ty.parts())?;
         let relation = RelationName::written(schema.as_deref(), &own);
-        let Some(fields) = self.row_type(&relation)? else { return Ok(None) };
+        let Some((id, fields)) = self.row_type(&relation)? else { return Ok(None) };
         if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.type_name.is_some())) {
             let message = "a column definition list is redundant for a function returning a named composite type";
             return Err(errors::syntax(message));
@@ -44,6 +46,7 @@ impl Binder<'_> {
         let given = self.arguments(json)?;
         let Called::Function(bound) = self.call(&function, given)? else { unreachable!("it is no form of SQL") };
         let set = self.set_call(bound.call, &bound.ty, defined, Role::Output);
+        self.collations.note(&set.columns, &self.environment.catalog.field_collations(id));
         let domains = relation_domains(&relation, self.environment);
         let unchecked = unchecked_columns(&set.columns, (0..set.columns.len()).map(|at| domains.field(at)));
         let mut columns = set.columns.clone();
@@ -53,17 +56,15 @@ impl Binder<'_> {
         self.source_of_query(name, rows, &columns, alias).map(Some)
     }
 
-    /// The columns of a relation. This takes no privilege, and does not count as reading a table.
-    fn row_type(&self, name: &RelationName) -> Result<Option<Vec<(String, PgType)>>> {
+    /// The id and the columns of a relation. This takes no privilege, and does not count as reading a table.
+    fn row_type(&self, name: &RelationName) -> Result<Option<(TableId, Fields)>> {
         let catalog = self.environment.catalog;
         if let Ok(Some(Writable::Table(table))) = catalog.writable(name) {
-            return Ok(Some(table.columns.into_iter().map(|column| (column.name, column.ty)).collect()));
+            return Ok(Some((table.id, table.columns.into_iter().map(|column| (column.name, column.ty)).collect())));
         }
-        let relation = match catalog.stored_relation(name) {
-            Some(StoredRelation::Id { id, .. }) => catalog.relation(&RelationName::unchecked(id))?,
-            _ => None,
-        };
-        Ok(relation.map(|it| it.columns.into_iter().map(|column| (column.name, column.ty)).collect()))
+        let Some(StoredRelation::Id { id, .. }) = catalog.stored_relation(name) else { return Ok(None) };
+        let relation = catalog.relation(&RelationName::unchecked(id))?;
+        Ok(relation.map(|it| (id, it.columns.into_iter().map(|column| (column.name, column.ty)).collect())))
     }
 }
 
