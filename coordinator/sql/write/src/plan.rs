@@ -305,6 +305,16 @@ impl WritePlan {
             })
     }
 
+    /// Whether one of its queries or stable functions may run after the statement, a trigger or a function has written.
+    pub fn may_read_after_writing(&self) -> bool {
+        let runs_code =
+            |demand: Demand<'_>| matches!(demand, Demand::Trigger(_) | Demand::RulesOfPartitions | Demand::Policies(_));
+        self.returning.is_some()
+            || self.calls_session
+            || self.named_table().is_none()
+            || self.table().demands().any(runs_code)
+    }
+
     /// Whether its rows may travel with the commit: nothing reads or writes after them, and it shows none.
     pub fn can_end_with_commit(&self) -> bool {
         let only_adds = self.writing() == Writing::Insert && !self.upserts();

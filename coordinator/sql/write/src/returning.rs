@@ -5,7 +5,6 @@ use crate::assign::internal;
 use crate::context::{LocalRelations, QueryPlan, Session, View};
 use crate::event::{Changes, Writing};
 use crate::expressions::schema_of;
-use crate::target::may_read;
 use arrow::array::{ArrayRef, Int64Array, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};
@@ -44,7 +43,7 @@ impl Returning {
     /// `None` for a statement without one.
     ///
     /// # Errors
-    /// `0A000` for a sub-query that reads the changed table: it would have the new rows already.
+    /// Those of planning its query.
     pub async fn prepare(
         session: &mut Session,
         bound: &BoundWrite,
@@ -70,13 +69,6 @@ impl Returning {
         let layout = Arc::new(Layout { table: Arc::clone(table), changed, drawn, table_oid, schema });
         let own = layout.relation(session.spool());
         let query = session.prepare(query, &own).await?;
-        let mut has_subquery = false;
-        returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
-        let catalog = session.catalog().await;
-        if has_subquery && may_read(query.prepared.dependencies(), table.id, &catalog) {
-            return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table")
-                .hint("Put the write into WITH, and the subquery into the SELECT that follows it."));
-        }
         Ok(Some(Returning { query, layout }))
     }
 

@@ -105,6 +105,10 @@ impl Writer {
         events: &[Event],
         all: Vec<Option<Arc<RowRules>>>,
     ) -> Result<()> {
+        let removes = self.is_merge || events.iter().any(|event| event.writing != Writing::Insert);
+        if removes && !self.table.has_instead_triggers() {
+            self.watch_removals(session);
+        }
         let present = all.iter().flatten().collect::<Vec<_>>();
         RowRules::begin(session, &present).await?;
         for (event, rules) in events.iter().zip(all) {
@@ -124,14 +128,20 @@ impl Writer {
         self.stages_each = see_earlier_rows;
         if self.table.has_instead_triggers() {
             (self.staging, self.stages_each) = (Staging::Nowhere(session.spool()), false);
-        } else if self.is_merge || events.iter().any(|event| event.writing != Writing::Insert) {
+        } else if removes {
             let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
             let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
             self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
-            self.remover = Some(session.nested_removals().begin(vec![Arc::clone(&self.table)]));
             self.stages_each &= self.may_stage_early(events);
         }
         Ok(())
+    }
+
+    /// From now on, a row that a trigger or a function removes cannot be changed by the statement, whose snapshot still shows it.
+    pub(crate) fn watch_removals(&mut self, session: &mut Session) {
+        if self.remover.is_none() {
+            self.remover = Some(session.nested_removals().begin(vec![Arc::clone(&self.table)]));
+        }
     }
 
     /// Policies, views and stable triggers must see the table as it was before the statement. An UPDATE, whose rows come in any

@@ -70,14 +70,22 @@ impl Context for Session {
         view: View,
     ) -> Reply<'a, RowStream> {
         Box::pin(async move {
-            let reading = self.nesting.reading;
-            match view {
-                View::Statement => {}
-                View::OwnWrites => self.nesting.reading = Reading::Latest,
+            let is_part = self.nesting.parts.is_running();
+            let sees_latest = match view {
+                // A volatile function must see the latest rows, also if its body has become a part of the query.
+                View::Statement => !is_part && !plan.prepared.dependencies().volatile_reads.is_empty(),
+                View::OwnWrites => true,
                 View::At(snapshot) => return query::rows_at(self, plan, params, own, snapshot).await,
-            }
+            };
+            let reading = sees_latest.then(|| std::mem::replace(&mut self.nesting.reading, Reading::Latest));
+            let parts = (sees_latest && !is_part).then(|| std::mem::take(&mut self.nesting.parts));
             let rows = query::rows_with(self, plan, params, own).await;
-            self.nesting.reading = reading;
+            if let Some(reading) = reading {
+                self.nesting.reading = reading;
+            }
+            if let Some(parts) = parts {
+                self.nesting.parts = parts;
+            }
             Ok(rows?.1)
         })
     }

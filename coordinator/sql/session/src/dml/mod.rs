@@ -4,6 +4,7 @@
 //! Invariants
 //! - Who meets a row that an open transaction changes waits for its end (`cluster::locks`). A statement that lost against it
 //!   runs again on a new snapshot (`state::Start`), and tells the client nothing before it has won.
+//! - All queries of a run, RETURNING too, read the data as it was when the run began. Foreign keys and AFTER triggers come after them.
 //! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
 mod current_of;
@@ -17,13 +18,22 @@ use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
 use crate::state::Start;
+use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
 use planner::{ExplainOptions, Explained};
 use proto::{Error, Result};
 use service::Outcome;
 use std::sync::Arc;
 use syntax::ast::Statement;
-use write::{Action, ComputedRows, Way, WritePlan, Writer, renew};
+use write::{Action, ComputedRows, Way, WritePlan, renew};
+
+/// A run that has won its races.
+struct Run {
+    rows_count: u64,
+    /// The last rows that replaced others.
+    successors: Option<RecordBatch>,
+    outcome: Outcome,
+}
 
 /// # Errors
 /// The transaction is then to be rolled back.
@@ -96,7 +106,7 @@ async fn run_plan(
                 if !session.nesting.parts.is_running() {
                     Box::pin(write::run_deferred_checks(session, false)).await?;
                 }
-                return plan.outcome(session, params, run).await;
+                return Ok(run.outcome);
             }
             // The whole WITH runs again.
             Err(error) if session.nesting.parts.rerun_together() => return Err(error),
@@ -121,21 +131,42 @@ async fn attempt(
     plan: &WritePlan,
     computed: Option<&ComputedRows>,
     params: &[ScalarValue],
-) -> Result<Writer> {
+) -> Result<Run> {
     let first_write = session.txn.handle().lock().await.unchecked_count();
     let constants = match computed.and_then(|rows| rows.for_plan(plan)) {
         None => of.map_or(Ok(None), |statement| plan.constant_rows(session, statement, params))?,
         computed => computed,
     };
-    let params = current_of::parameters(&mut session.cursors, plan, params)?;
-    let outer = std::mem::replace(&mut session.nesting.written, plan.has_several_rows.then(|| plan.table().id));
-    let run = plan.run(session, constants, &params).await;
-    session.nesting.written = outer;
+    // Pinning waits for the rows of earlier statements, which a plain INSERT need not do.
+    let pinned = match plan.may_read_after_writing() && !session.nesting.parts.is_running() {
+        true => Some(Box::pin(session.nesting.pin(&mut session.txn, false)).await?),
+        false => None,
+    };
+    let run = write_and_return(session, plan, constants, params).await;
+    if let Some(outer) = pinned {
+        session.nesting.unpin(outer);
+    }
     let run = run?;
     if !session.nesting.parts.is_running() {
         Box::pin(write::check_pending(session, false)).await?;
     }
     write::check_staged(session, first_write).await.map(|()| run)
+}
+
+/// Stages the rows, and starts the query of RETURNING. That has made all its calls of the session by then.
+async fn write_and_return(
+    session: &mut Session,
+    plan: &WritePlan,
+    constants: Option<RecordBatch>,
+    params: &[ScalarValue],
+) -> Result<Run> {
+    let with_cursor = current_of::parameters(&mut session.cursors, plan, params)?;
+    let outer = std::mem::replace(&mut session.nesting.written, plan.has_several_rows.then(|| plan.table().id));
+    let writer = plan.run(session, constants, &with_cursor).await;
+    session.nesting.written = outer;
+    let mut writer = writer?;
+    let (rows_count, successors) = (writer.rows_count, writer.successors.take());
+    Ok(Run { rows_count, successors, outcome: plan.outcome(session, params, writer).await? })
 }
 
 /// For EXPLAIN: what is read, and what is then staged where.

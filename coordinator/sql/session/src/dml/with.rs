@@ -4,7 +4,7 @@
 use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
-use crate::state::{Reading, Start, WithParts};
+use crate::state::{Start, WithParts};
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
@@ -90,7 +90,7 @@ pub async fn prepare(
         Part::Query(query) => (query.reads_zone, query.reads_clock),
     };
     let basis = basis.with_time(reads_zone, reads_clock);
-    let outer = std::mem::replace(&mut session.nesting.parts, WithParts::running(None));
+    let outer = std::mem::replace(&mut session.nesting.parts, WithParts::planning());
     let parts = planned(session, &bound, variables.is_empty()).await;
     session.nesting.parts = outer;
     check_apart(&bound)?;
@@ -184,13 +184,10 @@ async fn attempt(
     params: &[ScalarValue],
     last_part: &mut usize,
 ) -> Result<Outcome> {
-    let (snapshot, own) = session.nesting.snapshot(&mut session.txn).await?;
-    let snapshot = Some((snapshot, session.txn.catalog().await.rewritten()));
-    let reading = std::mem::replace(&mut session.nesting.reading, Reading::AsOf(own));
-    let outer = std::mem::replace(&mut session.nesting.parts, WithParts::running(snapshot));
+    let outer = session.nesting.pin(&mut session.txn, true).await?;
     let outcome = run_parts(session, plan, params).await;
     *last_part = session.nesting.parts.done_count();
-    (session.nesting.parts, session.nesting.reading) = (outer, reading);
+    session.nesting.unpin(outer);
     // Nobody else has the rows of the parts.
     session.protocol.direct_rows = None;
     let outcome = outcome?;

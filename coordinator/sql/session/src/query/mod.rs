@@ -257,6 +257,9 @@ async fn start_once(
     if result.calls_session && !result.only_calls_first {
         // Only this run's relations tell, because a view may have been replaced since the query was prepared.
         let locks_rows = !relations.locked.lock().tables.is_empty();
+        if locks_rows {
+            session.nesting.parts.allow_newer_snapshot();
+        }
         if locks_rows && own.is_empty() && start.is_none() {
             let here = Start::from_here(&mut session.txn, &session.client, &session.nesting, false);
             *start = Some(Box::pin(here).await?);

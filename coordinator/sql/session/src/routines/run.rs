@@ -57,12 +57,14 @@ pub async fn run(
     }
     // A volatile routine sees its own writes, which the parts of a WITH do not.
     let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.nesting.parts));
-    // The triggers of the calling statement wait for its end.
+    // The foreign keys and the triggers of the calling statement wait for its end.
+    let keys = session.writes.pending_keys.lock().take_noted();
     let fired = std::mem::take(&mut *session.writes.fired.lock());
     let returned = match def.language.as_str() {
         "sql" => Box::pin(statements(session, &def, arguments)).await,
         _ => Box::pin(procedure::call(session, &def, arguments)).await,
     };
+    session.writes.pending_keys.lock().put_back(keys);
     session.writes.fired.lock().put_back(fired);
     if let Some(parts) = parts {
         session.nesting.parts = parts;

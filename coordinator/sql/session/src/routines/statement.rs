@@ -228,6 +228,7 @@ async fn begin(txn: &mut TransactionState, nesting: &mut Nesting, parsed: &Parse
     if !only_reads(&parsed.statement) {
         txn.speculation.check()?;
         nesting.reading = Reading::Latest;
+        nesting.parts.allow_newer_snapshot();
         nesting.writes_count += 1;
     }
     nesting.refresh_within_routine(txn, may_read).await

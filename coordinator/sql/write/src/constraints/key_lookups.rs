@@ -140,7 +140,7 @@ impl KeyRows {
 
     async fn run(&self, session: &mut Session, place: Place<'_>, wanted: Wanted) -> Result<RowStream> {
         let (mut own, mut params) = (LocalRelations::default(), Vec::new());
-        let mut view = View::Statement;
+        let mut view = View::OwnWrites;
         if wanted == Wanted::Rows || place.visibility != Visibility::Statement {
             let (mut catalog, transaction) = (session.catalog().await, session.transaction());
             match place.visibility {

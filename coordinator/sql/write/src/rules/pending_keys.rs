@@ -196,11 +196,11 @@ impl PendingKeys {
     }
 
     /// Those that are due at the end of the statement.
-    pub(crate) fn take_noted(&mut self) -> PendingKeys {
+    pub fn take_noted(&mut self) -> PendingKeys {
         PendingKeys { keys: self.take(false), ..PendingKeys::default() }
     }
 
-    pub(crate) fn put_back(&mut self, keys: PendingKeys) {
+    pub fn put_back(&mut self, keys: PendingKeys) {
         self.keys.extend(keys.keys);
     }
 

@@ -69,6 +69,9 @@ impl InsertPlan {
     }
 
     pub(crate) async fn begin(&self, session: &mut Session, writer: &mut Writer) -> Result<()> {
+        if self.conflict.as_ref().is_some_and(|conflict| conflict.reads_tables) {
+            writer.watch_removals(session);
+        }
         writer.begin(session, &self.target, std::slice::from_ref(&self.event)).await
     }
 

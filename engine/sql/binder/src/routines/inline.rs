@@ -21,7 +21,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use tree::program::{Step, Target};
-use tree::{Body, Call, Expr, ExprKind, FromEntry, Program, Query, Rows, StoredRelation, Volatility};
+use tree::{Body, Call, Expr, ExprKind, FromEntry, Program, Query, RelationName, Rows, StoredRelation, Volatility};
 
 /// Bodies within bodies. The session runs those that are deeper.
 const DEPTH_MAX: usize = 16;
@@ -47,6 +47,14 @@ pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment, keeps_calls:
         inlined.reads_clock |= inliner.reads_clock;
         Ok::<_, Error>(inlined)
     };
+    // RETURNING reads the snapshot of its statement, but a volatile function in it sees the rows that were written.
+    let mut is_returning = false;
+    bound.query.visit_queries(&mut |query| {
+        is_returning |= query.sources().iter().any(|source| source.rows == Rows::Relation(RelationName::CHANGED));
+    });
+    if is_returning {
+        return attempt(Queries::NotVolatile).map(Cow::Owned);
+    }
     let inlined = attempt(Queries::All)?;
     Ok(Cow::Owned(if Facts::of_query(&inlined.query).has_effects { attempt(Queries::NotVolatile)? } else { inlined }))
 }
@@ -407,7 +415,10 @@ impl<'a> Inliner<'a> {
                 if let Rows::Relation(name) = &source.rows
                     && let Some(StoredRelation::Id { id, .. }) = catalog.stored_relation(name)
                 {
-                    catalog.note_volatile_read(id);
+                    // Otherwise the session runs the body, as a query of its own.
+                    if self.queries != Queries::NotVolatile {
+                        catalog.note_volatile_read(id);
+                    }
                     is_read |= self.written == Some(id);
                 }
             }

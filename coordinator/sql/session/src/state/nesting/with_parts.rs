@@ -1,5 +1,7 @@
-//! The rows and the snapshot that the parts of a WITH share, if some of them write.
+//! The snapshot that all queries of a writing statement share, and the rows that the parts of a WITH pass to each other.
 
+use super::{Nesting, Reading};
+use crate::state::transaction::TransactionState;
 use cluster::Snapshot;
 use gateway::Transaction;
 use planner::Relation;
@@ -20,10 +22,42 @@ pub struct WithParts {
     snapshot: Option<(Arc<Snapshot>, CommitSeq)>,
 }
 
+/// What the statements around a pinned one read.
+pub struct Unpinned(WithParts, Reading);
+
+impl Nesting {
+    /// Until [`Nesting::unpin`], queries see the data as it is now, whatever the statement, its triggers and other transactions
+    /// write. Volatile functions still see the latest rows.
+    ///
+    /// # Errors
+    /// As [`Nesting::snapshot`].
+    pub async fn pin(&mut self, txn: &mut TransactionState, has_parts: bool) -> Result<Unpinned> {
+        let (snapshot, own) = self.snapshot(txn).await?;
+        let snapshot = Some((snapshot, txn.catalog().await.rewritten()));
+        let parts = WithParts { rows: Vec::new(), is_running: has_parts, snapshot };
+        Ok(Unpinned(
+            std::mem::replace(&mut self.parts, parts),
+            std::mem::replace(&mut self.reading, Reading::AsOf(own)),
+        ))
+    }
+
+    pub fn unpin(&mut self, Unpinned(parts, reading): Unpinned) {
+        (self.parts, self.reading) = (parts, reading);
+    }
+}
+
 impl WithParts {
     /// While the parts are only planned, they have no snapshot.
-    pub fn running(snapshot: Option<(Arc<Snapshot>, CommitSeq)>) -> WithParts {
-        WithParts { rows: Vec::new(), is_running: true, snapshot }
+    pub fn planning() -> WithParts {
+        WithParts { is_running: true, ..WithParts::default() }
+    }
+
+    /// For a query that locks rows, and for a stable function that writes. They run again on a newer snapshot if they lose a race.
+    /// Within a WITH, all parts do.
+    pub fn allow_newer_snapshot(&mut self) {
+        if !self.is_running {
+            self.snapshot = None;
+        }
     }
 
     pub fn done_count(&self) -> usize {
@@ -43,7 +77,7 @@ impl WithParts {
     /// # Errors
     /// `40001` if the transaction's catalog has chunks whose rows the snapshot of the parts would miss.
     pub fn snapshot(&self, transaction: &Transaction) -> Result<Arc<Snapshot>> {
-        match self.snapshot.as_ref().filter(|_| self.rerun_together()) {
+        match self.snapshot.as_ref().filter(|_| !self.is_running || self.rerun_together()) {
             None => Ok(Arc::clone(transaction.snapshot())),
             Some((snapshot, rewritten)) if transaction.catalog().rewritten() <= *rewritten => Ok(Arc::clone(snapshot)),
             Some(_) => Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a table was rewritten during the statement")),

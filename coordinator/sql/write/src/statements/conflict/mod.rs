@@ -46,7 +46,7 @@ use repeats::Repeats;
 use resources::Spool;
 use service::RowStream;
 use std::sync::Arc;
-use tree::{Column, Expr, Volatility};
+use tree::{Column, Expr, ExprKind, Volatility};
 
 /// So many different values of a column are looked for one by one; of more, their range.
 pub(super) const VALUES_FEW: usize = 16;
@@ -76,6 +76,8 @@ pub struct Conflict {
     schema: SchemaRef,
     drawn_count: usize,
     updates: bool,
+    /// DO UPDATE has a subquery or a stable function, so its queries read the statement's snapshot.
+    pub(crate) reads_tables: bool,
     sets_key: bool,
     /// What DO UPDATE is to triggers.
     event: Event,
@@ -167,6 +169,7 @@ impl Conflict {
             schema,
             drawn_count: bound.write.drawn().len(),
             updates: update.is_some(),
+            reads_tables: update.is_some_and(reads_tables),
             sets_key,
             event,
             by_key,
@@ -375,8 +378,9 @@ impl Upsert<'_> {
         }
         let catalog = session.catalog().await;
         let own = self.relations(&catalog, rows, key).await?;
-        // An earlier part of a WITH may have freed or taken a key. The expressions of DO UPDATE must not see its writes.
-        let view = if self.conflict.updates { View::Statement } else { View::OwnWrites };
+        // A trigger or an earlier part of a WITH may have freed or taken a key. The expressions of DO UPDATE must not see their writes.
+        let is_pinned = self.conflict.reads_tables || self.conflict.updates && session.statement().is_part;
+        let view = if is_pinned { View::Statement } else { View::OwnWrites };
         session.query(query, self.params, &own, view).await
     }
 
@@ -398,6 +402,19 @@ impl Upsert<'_> {
         let only = only.into_iter().flatten().collect();
         Ok(own(catalog, self.target, keyed, spooled(Arc::clone(schema), rows), only))
     }
+}
+
+fn reads_tables(update: &tree::ConflictUpdate) -> bool {
+    let mut reads = false;
+    for expr in update.set.iter().map(|(_, value)| value).chain(&update.condition) {
+        expr.visit(&mut |part| {
+            reads |= match &part.kind {
+                ExprKind::Call(call) => call.function.routine().is_some_and(|own| own.volatility == Volatility::Stable),
+                kind => matches!(kind, ExprKind::Subquery(_)),
+            }
+        });
+    }
+    reads
 }
 
 /// Whether it reads anything but the incoming row.

@@ -96,6 +96,7 @@ async fn lock_skipped(session: &mut Session, table: &TableDef, found: &Spool) ->
         numbers(&batch)?.values().iter().for_each(|number| _ = skipped.insert(*number));
         let rows = addresses(&batch)?;
         let rows = rows.chosen(&locked.first(&rows))?;
+        session.nested_removals().check(&rows)?;
         let mut transaction = transaction.lock().await;
         transaction.claim(table, &rows, WriteKind::Lock).await?;
         transaction.flush().await?;
