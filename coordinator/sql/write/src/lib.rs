@@ -44,7 +44,8 @@ pub use basis::{Basis, bound};
 pub use batch::{Executions, JoinedPlans, ProposedRows, run_batch};
 pub use batching::Batching;
 pub use constraints::{
-    check_deferred, check_staged, foreign_keys::check_pending, run_deferred_checks, timing::set_constraints, validate,
+    check_deferred, check_staged, enforce_constraints, foreign_keys::check_pending, run_deferred_checks,
+    timing::set_constraints, validate,
 };
 pub use context::{
     Circumstances, ComputedRows, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View,

@@ -345,22 +345,15 @@ impl Writer {
 
     /// Keeps what foreign keys and AFTER triggers need at the end of the statement.
     async fn note(&self, session: Option<&mut Session>, event: &EventRules, rows: &Changes) -> Result<()> {
-        event.rules.iter().try_for_each(|rules| rules.note_references(rows, session.is_none()))?;
+        let postpones = session.is_some() && event.rules.as_deref().is_some_and(RowRules::postpones_keys);
+        if !postpones {
+            event.rules.iter().try_for_each(|rules| rules.note_references(rows, session.is_none()))?;
+        }
         if let (Some(session), Some(old)) = (session, &rows.old) {
-            let (catalog, empty) = (session.catalog().await, session.spool());
+            let catalog = session.catalog().await;
             if !event.keeps_keys && session.enforces_foreign_keys() {
-                let pending = Arc::clone(&session.state().pending_keys);
-                let note = |disabled: &BTreeSet<u32>, rows: &Changes| {
-                    pending.lock().note_removed(&catalog, &self.table, disabled, rows, &empty)
-                };
-                if self.table.partition.has_rules_below() && catalog.keys_referring_to(self.table.id).next().is_some() {
-                    let leaves = session.cluster().router(&catalog, &self.table)?.leaves(old)?;
-                    for (disabled, own) in by_disabled_keys(&catalog, &leaves) {
-                        note(disabled, &rows.chosen(&own.into_iter().collect())?)?;
-                    }
-                } else {
-                    note(&self.table.disabled_keys, rows)?;
-                }
+                let due = event.rules.as_ref().map(|rules| rules.unpostponed(rows)).transpose()?;
+                self.note_removed(session, &catalog, due.as_ref().unwrap_or(rows))?;
             }
             // Partitions that have rules of their own see for themselves which rows come to them.
             let checks_moves = !self.table.foreign_keys.is_empty() && !self.table.partition.has_rules_below();
@@ -378,11 +371,28 @@ impl Writer {
                 }
                 if self.is_merge {
                     let mut all = self.events.iter().flat_map(|event| &event.rules);
-                    return all.try_for_each(|rules| rules.note_fired(&rows_of(rules.writing())?));
+                    return all.try_for_each(|rules| rules.note_fired(&rows_of(rules.writing())?, false));
                 }
             }
         }
-        event.rules.iter().try_for_each(|rules| rules.note_fired(rows))
+        event.rules.iter().try_for_each(|rules| rules.note_fired(rows, postpones))
+    }
+
+    /// Notes the keys that the rows give up.
+    fn note_removed(&self, session: &mut Session, catalog: &Arc<CatalogState>, rows: &Changes) -> Result<()> {
+        let Some(old) = &rows.old else { return Ok(()) };
+        let (pending, empty) = (Arc::clone(&session.state().pending_keys), session.spool());
+        let note = |disabled: &BTreeSet<u32>, rows: &Changes| {
+            pending.lock().note_removed(catalog, &self.table, disabled, rows, &empty)
+        };
+        if !self.table.partition.has_rules_below() || catalog.keys_referring_to(self.table.id).next().is_none() {
+            return note(&self.table.disabled_keys, rows);
+        }
+        let leaves = session.cluster().router(catalog, &self.table)?.leaves(old)?;
+        for (disabled, own) in by_disabled_keys(catalog, &leaves) {
+            note(disabled, &rows.chosen(&own.into_iter().collect())?)?;
+        }
+        Ok(())
     }
 
     async fn stage(&mut self, rows: Changes) -> Result<()> {

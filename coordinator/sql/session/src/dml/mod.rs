@@ -147,10 +147,10 @@ async fn attempt(
         session.nesting.unpin(outer);
     }
     let run = run?;
-    if !session.nesting.parts.is_running() {
-        Box::pin(write::check_pending(session, false)).await?;
+    match session.nesting.parts.is_running() {
+        true => write::check_staged(session, first_write).await.map(|()| run),
+        false => write::enforce_constraints(session, first_write).await.map(|()| run),
     }
-    write::check_staged(session, first_write).await.map(|()| run)
 }
 
 /// Stages the rows, and starts the query of RETURNING. That has made all its calls of the session by then.

@@ -184,6 +184,7 @@ async fn attempt(
     params: &[ScalarValue],
     last_part: &mut usize,
 ) -> Result<Outcome> {
+    let first_write = session.txn.handle().lock().await.unchecked_count();
     let outer = session.nesting.pin(&mut session.txn, true).await?;
     let outcome = run_parts(session, plan, params).await;
     *last_part = session.nesting.parts.done_count();
@@ -191,7 +192,7 @@ async fn attempt(
     // Nobody else has the rows of the parts.
     session.protocol.direct_rows = None;
     let outcome = outcome?;
-    Box::pin(write::check_pending(session, false)).await.map(|()| outcome)
+    Box::pin(write::enforce_constraints(session, first_write)).await.map(|()| outcome)
 }
 
 /// Locks the tables. `None`: `prepared` is still good. `renewed` is the result for the last run.

@@ -8,7 +8,7 @@ pub(crate) mod timing;
 
 pub(crate) use key_lookups::equal;
 
-use crate::context::Session;
+use crate::context::{Reply, Session};
 use crate::triggers;
 use arrow::array::RecordBatch;
 use definitions::{Constraint, TableDef};
@@ -24,10 +24,30 @@ pub async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Resu
         if !session.state().pending_keys.lock().is_empty() {
             Box::pin(foreign_keys::check_pending(session, at_commit)).await?;
         }
-        if !triggers::run_fired(session).await? {
+        if !triggers::run_fired(session, enforce_keys).await? {
             return Ok(());
         }
     }
+}
+
+fn enforce_keys(session: &mut Session) -> Reply<'_, ()> {
+    Box::pin(foreign_keys::check_pending(session, false))
+}
+
+/// The part of a statement's end that may lose a race against another transaction, so that the statement runs again. Its writes begin
+/// at the position `first`.
+///
+/// # Errors
+/// As [`run_deferred_checks`] and [`check_staged`].
+pub async fn enforce_constraints(session: &mut Session, first: usize) -> Result<()> {
+    enforce_keys(session).await?;
+    check_staged(session, first).await?;
+    let has_postponed_keys = session.state().fired.lock().has_postponed_keys();
+    if has_postponed_keys {
+        Box::pin(run_deferred_checks(session, false)).await?;
+        Box::pin(check_staged(session, first)).await?;
+    }
+    Ok(())
 }
 
 /// Checks the transaction's unchecked writes from the position `first` on. Earlier ones belong to a statement that is still running.

@@ -14,7 +14,7 @@ use crate::rules::partitions::PartitionRules;
 use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of, new_keys};
 use crate::triggers::{Fired, Triggers, needs_session};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use catalog::FunctionDef;
+use catalog::{CatalogState, FunctionDef};
 use definitions::{ColumnSource, Constraint, Demand, SettingsKey, Stage, TableDef};
 use gateway::ingest::check_nulls;
 use parking_lot::Mutex;
@@ -202,6 +202,12 @@ impl RowRules {
         self.event.writing
     }
 
+    /// Whether both fire the same triggers.
+    pub(crate) fn is_like(&self, other: &RowRules) -> bool {
+        std::ptr::eq(self, other)
+            || (Arc::ptr_eq(&self.table, &other.table) && self.event == other.event && self.inputs == other.inputs)
+    }
+
     /// Fires the triggers BEFORE a statement with these events. They end in the opposite order.
     pub(crate) async fn begin(session: &mut Session, all: &[&Arc<RowRules>]) -> Result<()> {
         for rules in all {
@@ -266,6 +272,31 @@ impl RowRules {
         RowCoercion::new(&self.table, self.context)
     }
 
+    /// Whether foreign keys must wait for an AFTER trigger of each row.
+    pub(crate) fn postpones_keys(&self) -> bool {
+        let TableDef { foreign_keys, referenced_by, partition, .. } = &*self.table;
+        let may_have_keys = !foreign_keys.is_empty() || !referenced_by.is_empty() || partition.of.is_some();
+        self.enforces_foreign_keys && may_have_keys && self.triggers.before_keys_count() > 0
+    }
+
+    /// Those of the rows for which the foreign keys are not postponed.
+    pub(crate) fn unpostponed(&self, rows: &Changes) -> Result<Changes> {
+        match &self.partitions {
+            Some(partitions) => partitions.unpostponed(rows),
+            None if self.postpones_keys() => Ok(Changes::of(rows.writing)),
+            None => Ok(rows.clone()),
+        }
+    }
+
+    /// Notes the keys that rows refer to or give up, when their turn among the AFTER triggers has come.
+    pub(crate) fn note_postponed_keys(&self, catalog: &CatalogState, rows: &Changes) -> Result<()> {
+        self.note_references(rows, false)?;
+        if self.event.keeps_keys(&self.table) {
+            return Ok(());
+        }
+        self.pending.lock().note_removed(catalog, &self.table, &self.table.disabled_keys, rows, &self.empty)
+    }
+
     /// Notes the keys that rows refer to, and the rows for the AFTER triggers of partitions. `at_commit`: nobody looks before.
     pub(crate) fn note_references(&self, rows: &Changes, at_commit: bool) -> Result<()> {
         if let Some(partitions) = &self.partitions {
@@ -287,9 +318,9 @@ impl RowRules {
     }
 
     /// Keeps the rows for the table's own AFTER triggers and transition tables.
-    pub(crate) fn note_fired(self: &Arc<Self>, rows: &Changes) -> Result<()> {
+    pub(crate) fn note_fired(self: &Arc<Self>, rows: &Changes, has_postponed_keys: bool) -> Result<()> {
         if self.triggers.need_rows() {
-            self.fired.lock().note_rows(self, rows, &self.empty)?;
+            self.fired.lock().note_rows(self, rows, has_postponed_keys, &self.empty)?;
         }
         Ok(())
     }

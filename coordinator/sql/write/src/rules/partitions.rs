@@ -95,21 +95,42 @@ impl PartitionRules {
 
     /// Notes the references and the AFTER triggers of rows that have passed `apply`.
     pub fn note(&self, all: &Changes, at_commit: bool) -> Result<()> {
-        let note = |id: Option<TableId>, event: &Event, run: &Changes| -> Result<()> {
+        let note = |id: Option<TableId>, event: &Event, run: &Changes, may_postpone: bool| -> Result<()> {
             let Some(id) = id else { return Ok(()) };
             let Leaf { table, rules: Some(rules) } = self.prepared(id, event)? else { return Ok(()) };
             let run = converted(run.clone(), event, &self.table, &table)?;
-            rules.note_references(&run, at_commit).and_then(|()| rules.note_fired(&run))
+            let postpones = may_postpone && !at_commit && rules.postpones_keys();
+            if !postpones {
+                rules.note_references(&run, at_commit)?;
+            }
+            rules.note_fired(&run, postpones)
         };
         for ((from, to), run) in self.runs(all, true)? {
             if from == to {
-                note(from, &self.event, &run)?;
+                note(from, &self.event, &run, true)?;
             } else {
-                note(from, &Event::DELETE, &run)?;
-                note(to, &Event::INSERT, &run)?;
+                // To its foreign keys, a row that moves is updated, and neither partition knows that.
+                note(from, &Event::DELETE, &run, to.is_none())?;
+                note(to, &Event::INSERT, &run, from.is_none())?;
             }
         }
         Ok(())
+    }
+
+    /// As [`RowRules::unpostponed`], for rows that are updated or deleted.
+    pub fn unpostponed(&self, all: &Changes) -> Result<Changes> {
+        let postpones = |leaf: &Leaf| leaf.rules.as_deref().is_some_and(RowRules::postpones_keys);
+        if !self.leaves.lock().values().any(postpones) {
+            return Ok(all.clone());
+        }
+        let mut left = Vec::new();
+        for ((from, to), run) in self.runs(all, true)? {
+            let stays = from.filter(|_| to.is_none() || to == from);
+            if !stays.map(|id| self.prepared(id, &self.event)).transpose()?.is_some_and(|leaf| postpones(&leaf)) {
+                left.push(run);
+            }
+        }
+        Changes::joined(all.writing, &left)
     }
 
     async fn updated(&self, mut session: Option<&mut Session>, from: TableId, run: Changes) -> Result<Vec<Changes>> {

@@ -1,15 +1,19 @@
 //! AFTER triggers, from the moment their rows are written until the statement is done.
 
-use super::function::{RowFunction, is_selected};
-use super::queue::Queue;
+use super::function::is_selected;
+use super::queue::{Queue, QueuedRows};
 use super::transition::Transitions;
-use crate::context::Session;
+use crate::context::{Reply, Session};
 use crate::event::Changes;
 use crate::rules::RowRules;
+use arrow::array::UInt32Array;
 use proto::Result;
 use resources::Spool;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// Checks the keys that are noted, and runs the actions of their foreign keys.
+type EnforceKeys = for<'a> fn(&'a mut Session) -> Reply<'a, ()>;
 
 /// What is still to be told.
 #[derive(Default)]
@@ -29,6 +33,11 @@ impl Fired {
         self.rows.is_empty() && self.statements.is_empty() && self.begun.is_empty()
     }
 
+    /// Whether foreign keys have yet to act on some of the rows, in between their triggers.
+    pub fn has_postponed_keys(&self) -> bool {
+        self.rows.iter().any(Queue::has_postponed_keys)
+    }
+
     /// Of a statement that is taken back, or runs again.
     pub fn clear(&mut self) {
         *self = Fired::default();
@@ -44,14 +53,23 @@ impl Fired {
 
     /// # Errors
     /// Of spooling the rows, in a spool like `empty`.
-    pub(crate) fn note_rows(&mut self, rules: &Arc<RowRules>, rows: &Changes, empty: &Spool) -> Result<()> {
+    pub(crate) fn note_rows(
+        &mut self,
+        rules: &Arc<RowRules>,
+        rows: &Changes,
+        has_postponed_keys: bool,
+        empty: &Spool,
+    ) -> Result<()> {
         if self.rows.last().is_none_or(|queue| queue.is_of_action != self.is_in_action) {
             self.rows.push(Queue::new(empty.new_empty(), self.is_in_action));
         }
-        self.rows.last_mut().expect("it has a queue").push(rules, rows)
+        self.rows.last_mut().expect("it has a queue").push(rules, rows, has_postponed_keys)
     }
 
     pub(crate) fn note_statement(&mut self, rules: &Arc<RowRules>) {
+        if self.statements.iter().any(|known| known.is_like(rules)) {
+            return;
+        }
         // The triggers for the UPDATE of an upsert come before those for its INSERT.
         let event =
             |rules: &RowRules| rules.triggers().end.first().map(|function| (function.table.id, function.command));
@@ -65,26 +83,31 @@ impl Fired {
 ///
 /// # Errors
 /// Of the functions.
-pub async fn run_fired(session: &mut Session) -> Result<bool> {
+pub async fn run_fired(session: &mut Session, enforce_keys: EnforceKeys) -> Result<bool> {
     let Fired { rows, statements, .. } = std::mem::take(&mut *session.state().fired.lock());
     if rows.is_empty() && statements.is_empty() {
         return Ok(false);
     }
     let outer = std::mem::take(&mut session.state().transition);
-    let ran = Box::pin(run(session, &rows, &statements)).await;
+    let ran = Box::pin(run(session, &rows, &statements, enforce_keys)).await;
     session.state().transition = outer;
     ran.map(|()| true)
 }
 
-async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules>]) -> Result<()> {
+async fn run(
+    session: &mut Session,
+    queues: &[Queue],
+    statements: &[Arc<RowRules>],
+    enforce_keys: EnforceKeys,
+) -> Result<()> {
     let mut transitions = Transitions::new(queues, session.spool());
     for queue in queues {
         let mut batches = queue.spool.batches();
         while queue.has_row_triggers()
             && let Some(batch) = batches.next().await?
         {
-            for (rules, rows) in queue.rows_of(&batch)? {
-                run_for_each(session, &rules.triggers().after, &rows, queue.is_of_action, &mut transitions).await?;
+            for queued in queue.rows_of(&batch)? {
+                run_for_each(session, &queued, queue.is_of_action, &mut transitions, enforce_keys).await?;
             }
         }
     }
@@ -103,11 +126,13 @@ async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules
 
 async fn run_for_each(
     session: &mut Session,
-    functions: &[RowFunction],
-    rows: &Changes,
+    queued: &QueuedRows<'_>,
     is_of_action: bool,
     transitions: &mut Transitions<'_>,
+    enforce_keys: EnforceKeys,
 ) -> Result<()> {
+    let (rules, rows, functions) = (queued.rules, &queued.rows, &queued.rules.triggers().after);
+    let last_before_keys = rules.triggers().before_keys_count().checked_sub(1).filter(|_| queued.has_postponed_keys);
     let Some(first) = functions.first() else { return Ok(()) };
     let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
     let depth = *session.triggers_depth();
@@ -120,7 +145,7 @@ async fn run_for_each(
         selected.push((own?, waits.then(|| Arc::new((function.clone(), records.clone())))));
     }
     for row in 0..rows.count() {
-        for (function, (selected, deferred)) in functions.iter().zip(&selected) {
+        for (at, (function, (selected, deferred))) in functions.iter().zip(&selected).enumerate() {
             match deferred {
                 _ if !is_selected(selected.as_ref(), row) => {}
                 Some(batch) => super::deferred::defer(session, batch, row).await?,
@@ -128,6 +153,11 @@ async fn run_for_each(
                     session.state().transition = transitions.of(function).await?;
                     function.run(session, &records, row).await?;
                 }
+            }
+            if last_before_keys == Some(at) {
+                let (catalog, own) = (session.catalog().await, rows.chosen(&UInt32Array::from(vec![row as u32]))?);
+                rules.note_postponed_keys(&catalog, &own)?;
+                enforce_keys(session).await?;
             }
         }
     }

@@ -5,6 +5,8 @@
 //! Invariants
 //! - Triggers of one kind fire in the order of their names. A BEFORE trigger takes a whole batch before the next one does, unless
 //!   their effects would show that.
+//! - In PostgreSQL, foreign keys are AFTER triggers too. They act on all rows at once before the triggers, unless the name of a trigger
+//!   sorts before theirs. Then they are postponed, and act on each row in their place among its triggers.
 //! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
 //!   (`RowFunction::run`).
 
@@ -29,6 +31,9 @@ use definitions::{ColumnSource, TableDef};
 use function::{RowFunction, as_rows};
 use proto::{Error, Result, Shortcut, TableId};
 use std::sync::Arc;
+
+/// How the names of the triggers of PostgreSQL's foreign keys begin.
+const KEY_TRIGGERS: &str = "RI_ConstraintTrigger_a";
 
 /// The triggers that an event fires.
 #[derive(Clone, Default)]
@@ -89,6 +94,11 @@ impl Triggers {
     /// One of those that have transition tables.
     fn referencing(&self) -> Option<&RowFunction> {
         self.after.iter().chain(&self.end).find(|function| function.trigger.has_transition_tables())
+    }
+
+    /// How many of the AFTER triggers of a row fire before its foreign keys act.
+    pub fn before_keys_count(&self) -> usize {
+        self.after.iter().take_while(|function| function.trigger.name.as_str() < KEY_TRIGGERS).count()
     }
 
     pub fn has_before(&self) -> bool {

@@ -20,20 +20,38 @@ pub(super) struct Queue {
     pub is_of_action: bool,
 }
 
-/// Rules, with the schemas of their old and new rows.
-type QueuedRules = (Arc<RowRules>, [Option<SchemaRef>; 2]);
+struct QueuedRules {
+    rules: Arc<RowRules>,
+    /// Those of the old and of the new rows.
+    schemas: [Option<SchemaRef>; 2],
+    has_postponed_keys: bool,
+}
+
+/// Consecutive rows of one table and event.
+pub(super) struct QueuedRows<'a> {
+    pub rules: &'a RowRules,
+    pub rows: Changes,
+    /// Their foreign keys have not seen them yet.
+    pub has_postponed_keys: bool,
+}
 
 impl Queue {
     pub fn new(spool: Spool, is_of_action: bool) -> Queue {
         Queue { sources: Vec::new(), spool, is_of_action }
     }
 
-    pub fn push(&mut self, rules: &Arc<RowRules>, rows: &Changes) -> Result<()> {
+    pub fn push(&mut self, rules: &Arc<RowRules>, rows: &Changes, has_postponed_keys: bool) -> Result<()> {
         let [old, new] = rows.seen();
         let schemas = [old, new].map(|rows| rows.map(RecordBatch::schema));
-        let known = self.sources.iter().rposition(|source| Arc::ptr_eq(&source.0, rules) && source.1 == schemas);
+        let known = self.sources.iter().rposition(|source| {
+            source.rules.is_like(rules) && source.schemas == schemas && source.has_postponed_keys == has_postponed_keys
+        });
         let source = known.unwrap_or(self.sources.len());
-        self.sources.extend(known.is_none().then(|| (Arc::clone(rules), schemas)));
+        self.sources.extend(known.is_none().then(|| QueuedRules {
+            rules: Arc::clone(rules),
+            schemas,
+            has_postponed_keys,
+        }));
         let source = UInt32Array::from(vec![source as u32; rows.count()]);
         let columns = old.into_iter().chain(new).flat_map(|rows| rows.columns().iter().cloned());
         let columns = [Arc::new(source) as ArrayRef].into_iter().chain(columns).map(|column| ("", column, true));
@@ -42,23 +60,25 @@ impl Queue {
 
     /// Whether any trigger fires for each of the rows.
     pub fn has_row_triggers(&self) -> bool {
-        self.sources.iter().any(|(rules, _)| !rules.triggers().after.is_empty())
+        self.sources.iter().any(|source| !source.rules.triggers().after.is_empty())
+    }
+
+    pub fn has_postponed_keys(&self) -> bool {
+        self.sources.iter().any(|source| source.has_postponed_keys)
     }
 
     /// Takes a batch of the spool apart.
-    pub fn rows_of(&self, batch: &RecordBatch) -> Result<Vec<(&RowRules, Changes)>> {
+    pub fn rows_of(&self, batch: &RecordBatch) -> Result<Vec<QueuedRows<'_>>> {
         let (mut all, mut start) = (Vec::new(), 0);
         for run in batch.column(0).as_primitive::<UInt32Type>().values().chunk_by(|a, b| a == b) {
-            let (rules, schemas) = &self.sources[run[0] as usize];
+            let QueuedRules { rules, schemas, has_postponed_keys } = &self.sources[run[0] as usize];
             let mut columns = batch.columns()[1..].iter().map(|column| column.slice(start, run.len()));
             let [old, new] = schemas.clone().map(|schema| {
                 let own = columns.by_ref().take(schema.as_ref()?.fields().len()).collect();
                 Some(RecordBatch::try_new(schema?, own).map_err(internal))
             });
-            all.push((
-                &**rules,
-                Changes { old: old.transpose()?, new: new.transpose()?, ..Changes::of(rules.writing()) },
-            ));
+            let rows = Changes { old: old.transpose()?, new: new.transpose()?, ..Changes::of(rules.writing()) };
+            all.push(QueuedRows { rules, rows, has_postponed_keys: *has_postponed_keys });
             start += run.len();
         }
         Ok(all)

@@ -54,8 +54,8 @@ impl<'a> Transitions<'a> {
             while let Some(batch) = batches.next().await? {
                 let is_alike = |other: &RowFunction| other.table.id == table.id && other.command == function.command;
                 let own = queue.rows_of(&batch)?.into_iter();
-                let own = own.filter(|(rules, _)| rules.triggers().referencing().is_some_and(is_alike));
-                for rows in own.filter_map(|(_, rows)| if are_old { rows.old } else { rows.new }) {
+                let own = own.filter(|queued| queued.rules.triggers().referencing().is_some_and(is_alike));
+                for rows in own.filter_map(|queued| if are_old { queued.rows.old } else { queued.rows.new }) {
                     let columns = rows.columns().iter().zip(&table.columns);
                     let columns = columns.map(|(values, column)| held_as(values, &column.ty)).collect::<Result<_>>()?;
                     all.push(&RecordBatch::try_new(Arc::clone(&schema), columns).map_err(internal)?)?;
