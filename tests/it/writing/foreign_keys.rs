@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, RawClient, Server, Shape, error_of};
 use crate::compat::{PASSWORD, unpack};
+use crate::replicas::until;
 use crate::writing::locks::{begun, until_one_waits};
 
 const TABLES: &str = "CREATE TABLE devices (id integer PRIMARY KEY); INSERT INTO devices SELECT generate_series(1, 4);
@@ -260,4 +261,21 @@ async fn keys_that_cannot_be_disabled_stay_in_force_with_a_warning() {
     session.run(disable).await;
     assert!(session.take_notices().is_empty());
     assert_eq!(session.run(orphan).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn retention_waits_for_a_new_foreign_key_and_then_spares_its_rows() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (session, migration) = (cluster.connect().await, cluster.connect().await);
+    session.run("CREATE TABLE events (time timestamptz PRIMARY KEY); SELECT create_hypertable('events', 'time')").await;
+    session.run("INSERT INTO events VALUES ('2001-01-01'); CREATE TABLE notes AS SELECT time FROM events").await;
+    session.run("SELECT add_retention_policy('events', interval '1 year', initial_start => '2999-01-01')").await;
+    migration.run("BEGIN; ALTER TABLE notes ADD FOREIGN KEY (time) REFERENCES events").await;
+    session.run("SELECT alter_job(1000, next_start => now())").await;
+    let waits_or_has_dropped = "SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted) OR NOT EXISTS (TABLE events)";
+    until(&session, &format!("SELECT ({waits_or_has_dropped})::int"), &["1"]).await;
+    migration.run("COMMIT").await;
+    assert_eq!(session.lines("SELECT count(*) FROM events").await, ["1"]);
+    until(&session, "SELECT DISTINCT sqlerrcode FROM timescaledb_information.job_errors", &["2BP01"]).await;
+    assert_eq!(session.lines("SELECT count(*) FROM events").await, ["1"]);
 }

@@ -3,7 +3,9 @@
 
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState};
-use proto::Result;
+use cluster::locks::{Mode, Object, Term, Wanted};
+use proto::{Result, TableId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Transaction {
@@ -20,7 +22,30 @@ impl Transaction {
         if changes.is_empty() || Arc::ptr_eq(newer, &self.base) {
             return Ok(());
         }
+        // Rows that a new foreign key has found must not go with their chunk.
+        for table in losing_chunks(changes) {
+            if let Some((known, now)) = self.base.table_by_id(table).zip(newer.table_by_id(table))
+                && !now.referenced_by.is_subset(&known.referenced_by)
+            {
+                return Err(crate::redefined(&now.name));
+            }
+        }
         newer.check_assumptions(&self.base.assumptions(self.view.claims(changes)))
+    }
+
+    /// Before chunks are dropped without a session: takes the lock of `drop_chunks`, which waits for DDL on their tables.
+    ///
+    /// # Errors
+    /// Those of the lock; `2BP01` if a foreign key refers to one of the tables by then.
+    pub(crate) async fn lock_for_drops(&mut self, changes: &[CatalogChange]) -> Result<()> {
+        for table in losing_chunks(changes) {
+            let (object, term) = (Object::Table(table), Term::Transaction(self.id.number));
+            let wanted = Wanted { owner: self.owner, object, mode: Mode::ShareUpdateExclusive, term };
+            self.cluster.locks.acquire(wanted, None).await?;
+            self.refresh()?;
+            self.view.check_chunks_droppable(table)?;
+        }
+        Ok(())
     }
 
     /// Its changes as the leader gets them. The leader checks the assumptions once more, under the commit lock.
@@ -34,4 +59,12 @@ impl Transaction {
         }
         changes
     }
+}
+
+fn losing_chunks(changes: &[CatalogChange]) -> BTreeSet<TableId> {
+    let of = |change: &CatalogChange| match change {
+        CatalogChange::DropChunk { table, .. } => Some(*table),
+        _ => None,
+    };
+    changes.iter().filter_map(of).collect()
 }

@@ -429,6 +429,7 @@ impl Cluster {
     /// As `Transaction::change` and `Transaction::commit`.
     pub async fn change(self: &Arc<Self>, changes: Vec<CatalogChange>) -> Result<()> {
         let mut transaction = self.begin();
+        transaction.lock_for_drops(&changes).await?;
         changes.into_iter().try_for_each(|change| transaction.change(change))?;
         transaction.commit().await.map(drop)
     }
