@@ -1,4 +1,7 @@
-//! Expressions and comparisons of every type must give the answers of the PostgreSQL 15 that `SERIATIM_REFERENCE` names.
+//! Expressions, comparisons of every type, and the moments at which writes read and fire must give the answers of the PostgreSQL 15
+//! that `SERIATIM_REFERENCE` names.
 
 mod comparisons;
 mod forms;
+mod pair;
+mod timing;

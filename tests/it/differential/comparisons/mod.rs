@@ -1,13 +1,14 @@
 //! Crosses every type in `types.txt` with every operator that compares values, in `operators.txt`. The rows must be PostgreSQL's,
 //! digit for digit.
 
-use crate::cluster::{Cluster, RawClient, Shape, postgres, scratch_database};
-use tokio_postgres::config::Host;
+use super::pair::{answer, lines, sessions};
+use crate::cluster::{Cluster, Shape};
 
 const SETUP: &str = "SET TIME ZONE 'UTC';
     CREATE EXTENSION citext;
     CREATE EXTENSION cube;
     CREATE TYPE level AS ENUM ('low', 'mid', 'high');
+    CREATE TYPE place AS (room text, floor integer);
     CREATE TYPE floatrange AS RANGE (subtype = float8)";
 
 /// Some types cannot be in a key, so this alone may be refused.
@@ -19,28 +20,23 @@ const UNIQUE_KEY: &str = "CREATE TABLE k (LIKE s, UNIQUE (c));
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn every_operator_compares_every_type_as_postgres_does() {
-    let config = scratch_database(&postgres()).await;
-    let [Host::Tcp(host)] = config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };
-    let addr = format!("{host}:{}", config.get_ports()[0]).parse().unwrap();
     let cluster = Cluster::start(Shape::Embedded).await;
-    let mut sessions = [
-        RawClient::login(addr, config.get_user().unwrap_or("postgres"), config.get_dbname().unwrap()).0,
-        RawClient::login(cluster.sql_addr(), "postgres", "postgres").0,
-    ];
-    answer(&mut sessions[0], "SET jit = off").unwrap();
-    let mut ask = |sql: &str| sessions.each_mut().map(|session| answer(session, sql));
-    assert_eq!(ask(SETUP), [Ok(Vec::new()), Ok(Vec::new())]);
+    let [mut reference, mut product] = sessions(&cluster).await;
+    let mut ask = |theirs: &str, ours: &str| [answer(&mut reference, theirs), answer(&mut product, ours)];
+    assert_eq!(ask(SETUP, SETUP), [Ok(Vec::new()), Ok(Vec::new())]);
 
     let operators: Vec<&str> = lines(include_str!("operators.txt")).collect();
     let (mut unanswered, mut failures) = (operators.clone(), Vec::new());
     for line in lines(include_str!("types.txt")) {
         let parts: Vec<&str> = line.split(" | ").collect();
-        assert_eq!(ask(&table(parts[0], &parts[2..])), [Ok(Vec::new()), Ok(Vec::new())], "{line}");
+        let table = table(parts[0], &parts[2..]);
+        assert_eq!(ask(&table, &table), [Ok(Vec::new()), Ok(Vec::new())], "{line}");
         for operator in operators.iter().copied().chain([UNIQUE_KEY]) {
             let is_key = operator == UNIQUE_KEY;
-            let sql = if is_key { operator.to_owned() } else { query(operator, parts[1]) };
+            let (ours, theirs) = operator.split_once(" <=> ").unwrap_or((operator, operator));
+            let [sql, theirs] = [ours, theirs].map(|form| if is_key { form.to_owned() } else { query(form, parts[1]) });
             // PostgreSQL lacks some pairs, such as the `sum` of texts.
-            let [Ok(expected), found] = ask(&sql) else { continue };
+            let [Ok(expected), found] = ask(&theirs, &sql) else { continue };
             unanswered.retain(|other| *other != operator);
             match found {
                 Ok(rows) if rows == expected => {}
@@ -51,10 +47,6 @@ async fn every_operator_compares_every_type_as_postgres_does() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
     assert!(unanswered.is_empty(), "PostgreSQL refuses these for all types: {unanswered:?}");
-}
-
-fn lines(file: &str) -> impl Iterator<Item = &str> {
-    file.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
 /// Makes the table `s`, which has each value and NULL twice.
@@ -72,15 +64,4 @@ fn query(operator: &str, value: &str) -> String {
         "WITH RECURSIVE t AS NOT MATERIALIZED (SELECT id, id % 2 AS g, {value} AS v, is_variant FROM s), \
          u AS NOT MATERIALIZED (SELECT * FROM t WHERE NOT is_variant) {rest}"
     )
-}
-
-/// The rows, or the code and the message of an error.
-fn answer(session: &mut RawClient, sql: &str) -> Result<Vec<String>, String> {
-    let messages = session.ask(sql);
-    if let Some(error) = messages.iter().find(|message| message.tag == 'E') {
-        return Err(['C', 'M'].map(|code| error.field(code).unwrap_or_default()).join(" "));
-    }
-    let text = |value: Option<Vec<u8>>| value.map_or("NULL".to_owned(), |bytes| String::from_utf8(bytes).unwrap());
-    let rows = messages.iter().filter(|message| message.tag == 'D');
-    Ok(rows.map(|row| row.values().into_iter().map(text).collect::<Vec<_>>().join("|")).collect())
 }
