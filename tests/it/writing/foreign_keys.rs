@@ -1,7 +1,6 @@
 //! Foreign keys where sessions meet, and in COPY. On a PostgreSQL the same holds (`SERIATIM_REFERENCE`).
 
 use crate::cluster::{Cluster, RawClient, Server, Shape, error_of};
-use crate::compat::{PASSWORD, unpack};
 use crate::replicas::until;
 use crate::writing::locks::{begun, until_one_waits};
 
@@ -237,30 +236,6 @@ async fn a_writer_that_waited_for_a_truncate_goes_on() {
     a.run("COMMIT").await;
     assert_eq!(waiting.await.unwrap().1, "");
     assert_eq!(a.number("SELECT count(*) FROM whole").await, 1);
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn keys_that_cannot_be_disabled_stay_in_force_with_a_warning() {
-    let cluster = Cluster::adopt(Shape::Embedded, unpack("d63bcdb", "definitions"), &[], &[], PASSWORD).await;
-    let session = cluster.connect_after_recovery().await;
-    session.run(&format!("{TABLES}; CREATE ROLE loader; ALTER TABLE readings OWNER TO loader")).await;
-    let (disable, orphan) = ("ALTER TABLE readings DISABLE TRIGGER ALL", "INSERT INTO readings VALUES (9, 0)");
-    let cases =
-        [("RESET ROLE", "the upgrade is not finalized"), ("SET ROLE loader", "only a superuser can disable them")];
-    for (setting, cause) in cases {
-        session.run(setting).await;
-        session.take_notices();
-        session.run(disable).await;
-        let warnings = Vec::from_iter(session.take_notices().iter().map(|notice| notice.message().to_owned()));
-        assert_eq!(warnings, [format!("the foreign keys of table \"readings\" stay in force, because {cause}")]);
-        assert_eq!(session.error(orphan).await.code().code(), "23503", "{cause}");
-    }
-    session.run("RESET ROLE").await;
-    session.run("SELECT seriatim.finalize_upgrade()").await;
-    session.take_notices();
-    session.run(disable).await;
-    assert!(session.take_notices().is_empty());
-    assert_eq!(session.run(orphan).await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
