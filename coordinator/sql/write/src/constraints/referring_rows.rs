@@ -8,6 +8,7 @@ use crate::expressions::RowExpressions;
 use crate::target::Target;
 use crate::writer::Writer;
 use arrow::array::new_null_array;
+use catalog::{Privilege, Securable};
 use futures::TryStreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::target::ADDRESS;
@@ -40,6 +41,15 @@ pub(super) async fn change_referring(
 async fn change_rows(session: &mut Session, key: Place<'_>, gone: &KeyRows, how: Change<'_>) -> Result<()> {
     let table = key.table;
     let columns = if let Change::SetNull(set) | Change::SetDefault(set) = how { set } else { key.columns };
+    // An owner may have revoked its own privileges, for example to keep a table append-only.
+    let catalog = session.catalog().await;
+    let is_allowed = match how {
+        Change::Remove => catalog.may(&table.owner, table.id, Privilege::Delete),
+        _ => catalog.may_with_columns(&table.owner, table.id, Privilege::Update, columns),
+    };
+    if !is_allowed {
+        return Err(catalog.denied(Securable::Relation(table.id)));
+    }
     let sets_defaults = matches!(how, Change::SetDefault(_));
     let event = if how == Change::Remove { Event::DELETE } else { Event::update(table, columns.to_vec()) };
     let (writing, mut writer) = (event.writing, Writer::new(session, table));
