@@ -105,6 +105,9 @@ pub trait Context: Send + 'static {
     /// Runs the tables' triggers BEFORE or `after` TRUNCATE.
     fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>>;
 
+    /// Whether a deferred trigger has yet to fire for a row of the table.
+    fn has_deferred_triggers(&mut self, table: TableId) -> BoxFuture<'_, bool>;
+
     /// Applies the changes, and replaces the table's rows by those of the query. Returns their number. With an `owner`, the query
     /// runs as that role.
     fn refill_table<'a>(
@@ -237,11 +240,30 @@ impl dyn Context {
     /// # Errors
     /// As `claim`, and the catalog's own.
     pub async fn change(&mut self, change: CatalogChange) -> Result<()> {
+        match change {
+            CatalogChange::Truncate(table) => Box::pin(self.check_no_deferred_triggers("TRUNCATE", table)).await?,
+            CatalogChange::DropTable(table) => Box::pin(self.check_no_deferred_triggers("DROP TABLE", table)).await?,
+            _ => {}
+        }
         // Every statement of DDL has this future within its own, many times over.
         Box::pin(self.claim(&change)).await?;
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
         transaction.change(change)
+    }
+
+    /// A deferred trigger would get rows that the table no longer has in that form, and so check the wrong thing.
+    ///
+    /// # Errors
+    /// `55006` if one waits.
+    pub(crate) async fn check_no_deferred_triggers(&mut self, command: &str, table: TableId) -> Result<()> {
+        if !self.has_deferred_triggers(table).await {
+            return Ok(());
+        }
+        let catalog = self.catalog().await;
+        let name = catalog.table_by_id(table).map_or("", |found| found.name.as_str());
+        let text = format!("cannot {command} \"{name}\" because it has pending trigger events");
+        Err(Error::new(SqlState::OBJECT_IN_USE, text).hint("Run SET CONSTRAINTS ALL IMMEDIATE first."))
     }
 
     /// Before something is given to a role: views and functions act with the rights of their owners.

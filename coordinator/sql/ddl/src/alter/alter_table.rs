@@ -30,6 +30,9 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
         // Looked up each time: the command before may have changed it.
         let Some(table) = owned(session, &name, alter.if_exists).await? else { return Ok("ALTER TABLE") };
         check_stored(&table, step[0])?;
+        if !matches!(step[0], AlterTableCmd::Object(_) | AlterTableCmd::RenameColumn { .. }) {
+            session.check_no_deferred_triggers("ALTER TABLE", table.id).await?;
+        }
         if let [command] = step {
             alter_one(session, &table, command).await?;
             continue;

@@ -265,6 +265,10 @@ impl Context for Session {
         Box::pin(write::fire_truncate(self, tables, after))
     }
 
+    fn has_deferred_triggers(&mut self, table: TableId) -> BoxFuture<'_, bool> {
+        Box::pin(write::has_deferred_triggers(self, table))
+    }
+
     fn refill_table<'a>(
         &'a mut self,
         table: &'a TableDef,

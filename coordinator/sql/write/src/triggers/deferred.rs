@@ -6,7 +6,7 @@
 use super::function::{Records, RowFunction};
 use crate::context::Session;
 use datafusion::logical_expr::ColumnarValue;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
 
 const BYTES_MAX: usize = 256 << 20;
@@ -73,6 +73,18 @@ async fn append(session: &mut Session, entry: Entry, bytes: usize) -> usize {
 async fn follow_rollbacks(session: &mut Session) {
     let count = session.transaction().lock().await.marks_count();
     session.state().deferred_triggers.truncate(count);
+}
+
+/// Whether a call waits for a row of the table, or of one of its partitions.
+pub async fn has_deferred_triggers(session: &mut Session, table: TableId) -> bool {
+    if session.state().deferred_triggers.log.is_empty() {
+        return false;
+    }
+    follow_rollbacks(session).await;
+    let catalog = session.catalog().await;
+    session.state().deferred_triggers.log.iter().any(|(entry, _)| {
+        matches!(entry, Entry::Call { batch, has_run: false, .. } if catalog.is_within(batch.0.table.id, table))
+    })
 }
 
 /// Runs the calls that are due, and those that they add.

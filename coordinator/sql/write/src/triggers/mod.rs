@@ -16,7 +16,7 @@ mod function;
 mod queue;
 mod transition;
 
-pub use deferred::{DeferredTriggers, run_deferred_triggers};
+pub use deferred::{DeferredTriggers, has_deferred_triggers, run_deferred_triggers};
 pub use fired::{Fired, run_fired};
 pub use function::{Records, Selected, TriggerBody};
 
