@@ -34,6 +34,9 @@ CREATE FUNCTION checked() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.price
 CREATE TRIGGER checks BEFORE INSERT OR UPDATE ON devices FOR EACH ROW EXECUTE FUNCTION checked();
 CREATE PROCEDURE rename(device int, new text) LANGUAGE plpgsql AS $$ BEGIN UPDATE devices SET name = new WHERE id = device; END $$;
 CALL rename(1, 'A2');
+CREATE FUNCTION add_device(label text) RETURNS int BEGIN ATOMIC
+    INSERT INTO devices (name) VALUES (label) ON CONFLICT (name) DO UPDATE SET price = excluded.price RETURNING id; END;
+CREATE FUNCTION busiest() RETURNS bigint RETURN (SELECT max(n) FROM busy);
 CREATE TYPE usage AS (state state, load percent); CREATE TYPE shift AS (start timestamptz, parts usage[]);
 CREATE TABLE shifts (s shift, peak usage DEFAULT ROW('on', 7), floor percent DEFAULT NULL);
 INSERT INTO shifts VALUES (ROW('2024-01-01 08:00+00', ARRAY['(on,1)'::usage]));

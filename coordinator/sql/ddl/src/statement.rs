@@ -160,7 +160,7 @@ async fn drop_objects(session: &mut dyn Context, statement: &DropStmt) -> Result
         drop::references_among(session, &statement.objects).await?;
     }
     let catalog = session.catalog().await;
-    for (object, oid) in order::dependents_first(session, &catalog, statement) {
+    for (object, oid) in order::dependents_first(session, &catalog, statement, function::found_as) {
         let catalog = session.catalog().await;
         if oid.is_some_and(|oid| order::is_gone(&catalog, oid)) {
             continue;

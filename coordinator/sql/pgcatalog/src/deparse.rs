@@ -69,6 +69,12 @@ impl<'a> PathNames<'a> {
         Some(print::query(stored, &names, self, pretty))
     }
 
+    /// As `pg_get_function_sqlbody`.
+    pub fn body_text(&self, def: &catalog::FunctionDef) -> Option<String> {
+        let arguments = def.arguments.iter().map(|argument| argument.name.as_str()).collect::<Vec<_>>();
+        print::body(def.stored.as_ref()?, &def.name, &arguments, self).ok()
+    }
+
     /// `has` tells whether a schema has an object of this kind and name.
     fn qualified(&self, schema: &str, name: &str, has: impl Fn(&str) -> bool) -> String {
         let is_first = self.path.iter().find(|other| has(other)).is_some_and(|first| first == schema);

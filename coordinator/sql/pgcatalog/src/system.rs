@@ -256,6 +256,8 @@ pub trait SystemCatalog: Send + Sync {
     fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String;
     /// The query of a view, a materialized view or a continuous aggregate, without a `;`.
     fn query_text(&self, relation: TableId, pretty: bool) -> Option<String>;
+    /// The body of a routine, if it was written with `BEGIN ATOMIC` or `RETURN`.
+    fn body_text(&self, def: &catalog::FunctionDef) -> Option<String>;
     /// The columns of a view that statements may change.
     fn updatable_columns(&self, view: TableId) -> Vec<String>;
     /// All but `pg_catalog`, `information_schema`, `pg_toast` and TimescaleDB's own.

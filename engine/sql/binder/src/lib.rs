@@ -68,7 +68,7 @@ pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, user_type_name};
 pub use unsupported::{is_missing, no_type};
 pub use validation::{Violation, are_comparable, as_key, bind_value, bind_violation};
-pub use variables::{Conflict, Domains, Variable, Variables};
+pub use variables::{Conflict, Domains, Meaning, Variable, Variables};
 pub use visibility::Visibility;
 pub use write::*;
 
@@ -121,7 +121,8 @@ pub fn bind_query(
     environment: &Environment,
 ) -> Result<BoundQuery> {
     let mut binder = Binder::new(environment, parameters);
-    let query = binder.query(query)?;
+    let query = binder.outermost_query(query)?;
+    let query = binder.closed(query)?;
     binder.finish(query, parameters.len())
 }
 

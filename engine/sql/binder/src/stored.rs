@@ -266,7 +266,7 @@ pub(crate) fn refresh(ty: &mut PgType, catalog: &dyn Catalog) {
 }
 
 /// Lets what changes the sub-queries of an expression change a whole query.
-fn as_expression(query: Query, change: impl FnOnce(&mut Expr) -> Result<()>) -> Result<Query> {
+pub(crate) fn as_expression(query: Query, change: impl FnOnce(&mut Expr) -> Result<()>) -> Result<Query> {
     let mut expr = Expr::condition(ExprKind::Subquery(Box::new(Subquery { kind: SubqueryKind::Exists, query })));
     change(&mut expr)?;
     match expr.kind {

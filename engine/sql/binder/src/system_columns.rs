@@ -38,9 +38,13 @@ impl Binder<'_> {
 }
 
 impl SystemColumn {
+    pub fn is_named(&self) -> bool {
+        self.named.is_named.get()
+    }
+
     /// A statement that has named it needs SELECT on the whole target, because no grant on columns covers it.
     pub fn note_read(&self, target: &mut tree::Target) {
-        if self.named.is_named.get() {
+        if self.is_named() {
             target.needs.push((tree::Right::Select, vec![proto::ColumnId::CTID]));
         }
     }
@@ -83,7 +87,7 @@ impl ScannedColumns {
     /// Lets the table's source introduce both, if the statement has named one.
     pub fn add_to(&self, source: &mut FromEntry) {
         let both = [&self.ctid, &self.table_oid];
-        if let (true, Rows::Relation(table)) = (both.iter().any(|own| own.named.is_named.get()), &source.rows) {
+        if let (true, Rows::Relation(table)) = (both.iter().any(|own| own.is_named()), &source.rows) {
             source.rows = Rows::Relation(RelationName::WithCtid(Box::new(table.clone())));
             source.columns.extend(both.map(|own| own.column.clone()));
         }

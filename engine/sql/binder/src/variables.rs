@@ -2,7 +2,7 @@
 
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use tree::{Expr, ExprKind, RelationName};
+use tree::{Expr, ExprKind, RelationName, StoredBody};
 use types::{Collation, DomainRef, PgType};
 
 /// Names for the parameters of a statement: the variable at position `i` is `Parameter(i)`. A later one hides an earlier one.
@@ -22,6 +22,24 @@ pub struct Variables {
     pub tables: Vec<(String, RelationName)>,
     /// Those of the columns of the transition tables.
     pub table_collations: Vec<Option<Collation>>,
+    pub meaning: Meaning,
+}
+
+/// Where a statement of a routine gets its meaning from.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub enum Meaning {
+    /// Its text is bound now.
+    #[default]
+    Written,
+    /// Its text is bound now, to be stored. The defaults of columns are left open.
+    ToStore,
+    /// It was bound when the routine was created, and its text only tells what kind of statement it is.
+    Stored {
+        body: StoredBody,
+        position: usize,
+        /// A query need not go beyond its first row.
+        wants_one_row: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -67,11 +85,12 @@ impl Variables {
         aliases: Vec::new(),
         tables: Vec::new(),
         table_collations: Vec::new(),
+        meaning: Meaning::Written,
     };
 
     /// Whether a statement with these is like one that a client has sent.
     pub fn is_empty(&self) -> bool {
-        self.all.is_empty() && self.tables.is_empty()
+        self.all.is_empty() && self.tables.is_empty() && matches!(self.meaning, Meaning::Written)
     }
 
     pub(crate) fn table(&self, schema: Option<&str>, name: &str) -> Option<&RelationName> {

@@ -23,9 +23,13 @@ pub struct Dependencies {
 impl Dependencies {
     pub fn of_query(query: &Query) -> Dependencies {
         let mut all = Dependencies::default();
-        all.note_query(query);
-        query.visit(&mut |node| all.note(node));
+        all.note_whole_query(query);
         all
+    }
+
+    pub(crate) fn note_whole_query(&mut self, query: &Query) {
+        self.note_query(query);
+        query.visit(&mut |node| self.note(node));
     }
 
     /// Of whatever is declared with these types, and perhaps with their domains.

@@ -154,7 +154,8 @@ impl Query {
         self
     }
 
-    fn ctes_read(&self) -> Vec<CteRef> {
+    /// The queries of any WITH that it reads.
+    pub fn ctes_read(&self) -> Vec<CteRef> {
         let mut read = Vec::new();
         self.visit_queries(&mut |query| {
             let cte = |source: &FromEntry| if let Rows::Cte(id) = source.rows { Some(id) } else { None };

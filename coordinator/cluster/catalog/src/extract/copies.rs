@@ -299,6 +299,7 @@ impl Extraction<'_> {
         let (new, database) = (&self.new, self.selection.new_database.clone());
         let row_of = former.row_of.map(|id| new.relation(id));
         let mut def = FunctionDef { oid: new.oid(former.oid), database, grants, row_of, ..former.clone() };
+        def.stored = former.stored.as_ref().map(|body| body.changed(|statement| new.tree(statement))).transpose()?;
         def.columns.iter_mut().for_each(|(_, ty)| new.ty(ty));
         def.column_domains.iter_mut().flatten().for_each(|domain| domain.oid = new.oid(domain.oid));
         if let Some(derived) = &mut def.derived {

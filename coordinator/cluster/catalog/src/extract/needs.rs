@@ -118,8 +118,8 @@ impl<'a> Extraction<'a> {
             derived.routines_mut().for_each(|oid| *oid = self.new.oid(*oid));
             derived.states_mut().into_iter().for_each(|ty| self.new.ty(ty));
         }
-        let is_same = (&then.body, &then.settings, then.is_definer, then.strict, &derived)
-            == (&now.body, &now.settings, now.is_definer, now.strict, &now.derived);
+        let is_same = (&then.body, then.stored.is_some(), &then.settings, then.is_definer, then.strict, &derived)
+            == (&now.body, now.stored.is_some(), &now.settings, now.is_definer, now.strict, &now.derived);
         if is_same { Ok(()) } else { Err(unfit("function", &then.schema, &then.signature(), "another definition")) }
     }
 
@@ -248,6 +248,7 @@ impl<'a> Extraction<'a> {
             self.notes.push(format!("function {schema}.{signature} is restored too"));
             then.domains().flatten().try_for_each(|domain| self.need_domain(domain.oid))?;
             then.row_types().try_for_each(|id| self.need_relation(id, &BTreeSet::new()))?;
+            then.stored.iter().try_for_each(|body| self.need(body.dependencies()))?;
             let mut defaults = then.arguments.iter().filter_map(|argument| argument.default.as_ref());
             return defaults.try_for_each(|default| self.need(default.dependencies()));
         };

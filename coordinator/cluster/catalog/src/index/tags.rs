@@ -99,7 +99,7 @@ impl Tagged for FunctionDef {
     fn tags(&self, other: Option<&Self>, add: Add<'_>) {
         placed(&self.database, &self.schema, &self.name, &self.owner, add);
         self.grants.tags(other.map(|other| &other.grants), add);
-        used(&self.derived_from(), add);
+        used(&self.uses(), add);
         words(&self.body).for_each(|word| add(Tag::Word(word)));
         self.row_types().for_each(|id| add(Tag::Uses(id.0)));
         self.domains().flatten().for_each(|domain| add(Tag::Uses(domain.oid)));

@@ -4,7 +4,7 @@ use super::privileges::Grants;
 use proto::TableId;
 use serde::{Deserialize, Serialize};
 use tree::derived::{AggregateDef, Derived};
-use tree::{DomainRef, Stored};
+use tree::{DomainRef, Stored, StoredBody};
 use types::{Collation, PgType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,6 +65,9 @@ pub struct FunctionDef {
     pub settings: Vec<(String, String)>,
     /// A query, or statements.
     pub body: String,
+    /// What a `body` with `BEGIN ATOMIC` or `RETURN` meant when it was written. Its text may have names that no longer exist.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<StoredBody>,
     #[serde(default = "Grants::of_new_function")]
     pub grants: Grants,
     /// An operator has its symbol as its name. A cast takes its source and returns its target, and is at [`FunctionDef::CASTS`].
@@ -103,6 +106,14 @@ impl FunctionDef {
         let mut all = tree::Dependencies::default();
         all.routines.extend(self.derived.iter().flat_map(Derived::routines));
         self.derived.iter().flat_map(Derived::states).for_each(|ty| all.note_type(&ty));
+        all
+    }
+
+    /// What it is derived from, or what its stored body uses besides the routine itself.
+    pub fn uses(&self) -> tree::Dependencies {
+        let Some(body) = &self.stored else { return self.derived_from() };
+        let mut all = body.dependencies().clone();
+        all.routines.remove(&self.oid);
         all
     }
 

@@ -89,15 +89,22 @@ impl CatalogState {
             part
         });
         let domains = self.domains_with(object.tag()).filter_map(|domain| of_domain(domain, object));
-        let derived = self.functions_with(object.tag()).filter(|def| object.is_among(&def.derived_from()));
-        parts
+        let mut all = parts
             .chain(self.triggers_of_views(object))
             .chain(domains)
             .chain(self.functions_of_rows(object))
             .chain(self.ranges_with_function(object))
             .chain(self.typed_parts(object))
-            .chain(derived.map(|def| of_function(def)))
-            .collect()
+            .collect::<Vec<_>>();
+        let mut routines = self.routines_using(object).map(|def| of_function(def)).collect::<Vec<_>>();
+        routines.retain(|routine| !all.contains(routine));
+        all.append(&mut routines);
+        all
+    }
+
+    /// The routines that are derived from the object, or whose stored bodies use it.
+    pub fn routines_using(&self, object: Object) -> impl Iterator<Item = &Arc<FunctionDef>> {
+        self.functions_with(object.tag()).filter(move |def| object.is_among(&def.uses()))
     }
 
     fn triggers_of_views(&self, object: Object) -> impl Iterator<Item = Dependent> {

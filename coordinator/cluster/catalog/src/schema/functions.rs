@@ -75,9 +75,9 @@ impl CatalogState {
         self.functions_with(Tag::Place(database, schema, name)).filter(move |def| def.class() == class)
     }
 
-    /// The aggregates, operators and casts that are derived from a function.
+    /// The aggregates, operators and casts that are derived from a function, and the routines whose stored bodies call it.
     pub fn derived_from(&self, oid: u32) -> impl Iterator<Item = &Arc<FunctionDef>> {
-        self.functions_with(Tag::Uses(oid)).filter(move |def| def.derived_from().routines.contains(&oid))
+        self.routines_using(Object::Routine(oid))
     }
 
     pub(crate) fn create_function(&mut self, def: &FunctionDef) -> Result<()> {

@@ -48,7 +48,9 @@ impl CatalogState {
     /// Whether a stored query names it.
     pub(super) fn is_queried(&self, object: Object) -> bool {
         let mut stored = self.tables_using(object).flat_map(|table| expressions(table));
-        !self.dependent_views(object).is_empty() || stored.any(|(_, stored)| object.is_among(stored.dependencies()))
+        !self.dependent_views(object).is_empty()
+            || self.routines_using(object).next().is_some()
+            || stored.any(|(_, stored)| object.is_among(stored.dependencies()))
     }
 }
 

@@ -80,6 +80,7 @@ impl CatalogState {
             table.query.iter().for_each(|own| visit(own.query.dependencies()));
         }
         self.views_with(tag).for_each(|view| visit(view.query.dependencies()));
+        self.functions_with(tag).filter_map(|def| def.stored.as_ref()).for_each(|body| visit(body.dependencies()));
         let defaults = self.functions_with(tag).flat_map(|def| def.arguments.iter().flat_map(|own| &own.default));
         self.domains_with(tag)
             .flat_map(|def| def.expressions())
@@ -126,7 +127,7 @@ impl CatalogState {
         Ok(())
     }
 
-    /// Checks the change, and updates the views, which print the names of fields.
+    /// Checks the change, and updates the views and the stored bodies, which print the names of fields.
     pub(super) fn follow_fields(&mut self, before: &UserType, now: &UserType) -> Result<()> {
         now.check_fields()?;
         let (object, name) = (Object::Type(now.oid), &now.name);
@@ -162,6 +163,12 @@ impl CatalogState {
             }
             Ok(())
         };
+        self.functions.try_edit_with(object.tag(), |function| {
+            if let Some(body) = function.stored.as_mut().filter(|body| object.is_among(body.dependencies())) {
+                *body = body.changed(|statement| renewal.tree(statement))?;
+            }
+            Ok(())
+        })?;
         self.views.try_edit_with(object.tag(), |view| {
             view.columns.iter_mut().for_each(|column| replace_type(&mut column.ty, now));
             renew(&mut view.query)

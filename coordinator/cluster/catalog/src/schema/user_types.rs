@@ -137,6 +137,11 @@ impl CatalogState {
             self.count_conversion(table, column);
         }
         self.functions.try_edit_with(users, |function| {
+            if let Some(body) = &mut function.stored {
+                *body = body.changed(|own| {
+                    Ok(tree::StoredStatement { query: own.query.with_label(renamed)?, ..own.clone() })
+                })?;
+            }
             function.arguments.iter_mut().filter_map(|argument| argument.default.as_mut()).try_for_each(follow)
         })?;
         let relabel = |query: &mut ViewQuery| {

@@ -320,7 +320,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
 }
 
 /// # Errors
-/// `0A000` when a view, a policy or a publication reads the column.
+/// `0A000` when a view, a stored body, a policy or a publication reads the column.
 fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Result<()> {
     let object = Object::Column(table.id, column.id);
     let refused = |text: &str, reader: String| {
@@ -330,6 +330,9 @@ fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -
     };
     if let Some(view) = catalog.dependent_views(object).first() {
         return refused("by a view or rule", format!("rule _RETURN on {} {}", view.kind(), view.name()));
+    }
+    if let Some(routine) = catalog.routines_using(object).next() {
+        return refused("by a function or procedure", routine.described());
     }
     if let Some(own) = table.publishing.memberships.iter().find(|own| own.names(column.id)) {
         return refused("by a publication WHERE clause", Part::Publication(own.publication).described(table));

@@ -4,7 +4,7 @@ use super::drop;
 use crate::Context;
 use crate::constraint::foreign_keys;
 use crate::lookup::{current, with_partitions};
-use catalog::{CatalogChange, Object, Tag};
+use catalog::{CatalogChange, FunctionDef, Object, Tag};
 use definitions::{ColumnDef, TableDef};
 use proto::Result;
 use service::Notice;
@@ -12,11 +12,22 @@ use std::collections::BTreeSet;
 
 /// CASCADE of a column, a sequence, a type or a function.
 pub async fn drop_dependents(session: &mut dyn Context, object: Object) -> Result<()> {
+    if let Object::Routine(oid) = object {
+        release_body(session, oid).await?;
+    }
     // Each one takes its own readers with it.
     while let Some(view) = session.catalog().await.dependent_views(object).first().map(|view| view.id()) {
         Box::pin(drop::drop_view(session, view)).await?;
     }
     drop_parts(session, object).await
+}
+
+/// Takes the stored body from a routine that is about to be dropped, so that it depends on nothing while its dependents go.
+/// Routines, views and tables may use each other in a circle.
+pub async fn release_body(session: &mut dyn Context, oid: u32) -> Result<()> {
+    let catalog = session.catalog().await;
+    let Some(def) = catalog.function(oid).filter(|def| def.stored.is_some()) else { return Ok(()) };
+    session.change(CatalogChange::AlterFunction(FunctionDef { stored: None, ..FunctionDef::clone(def) })).await
 }
 
 /// The defaults, generated columns, checks, indexes, triggers, policies, functions and domains that use the object.

@@ -1,16 +1,20 @@
-//! The order in which one DROP removes its relations or types, so that none of them is an obstacle to another.
+//! The order in which one DROP removes its relations, types or routines, so that none of them is an obstacle to another.
 
 use crate::Context;
-use catalog::{CatalogState, Tag};
-use proto::TableId;
+use catalog::{CatalogState, FunctionDef, Tag};
+use proto::{Result, TableId};
 use std::collections::HashSet;
+use std::sync::Arc;
 use syntax::ast::{DropStmt, ObjectType, ObjectWithArgs};
 
-/// The statement's objects, each with its oid if it is a relation or a type. An object comes after those that depend on it.
+type FindRoutine = fn(&dyn Context, &CatalogState, ObjectType, &ObjectWithArgs) -> Result<Option<Arc<FunctionDef>>>;
+
+/// The statement's objects, each with its oid if it is a relation, a type or a routine. An object comes after those that depend on it.
 pub fn dependents_first<'a>(
     session: &dyn Context,
     catalog: &CatalogState,
     statement: &'a DropStmt,
+    find_routine: FindRoutine,
 ) -> Vec<(&'a ObjectWithArgs, Option<u32>)> {
     let oid = |object: &ObjectWithArgs| {
         let (name, caller) = (object.name.schema_and_name(), session.caller());
@@ -22,6 +26,7 @@ pub fn dependents_first<'a>(
                 let domain = caller.find_domain(catalog, &name).map(|def| def.oid);
                 caller.find_user_type(catalog, &name).map(|def| def.ty.oid).or(domain)
             }
+            kind if kind.is_routine() => find_routine(session, catalog, kind, object).ok().flatten().map(|def| def.oid),
             _ => None,
         }
     };
@@ -42,6 +47,7 @@ pub fn is_gone(catalog: &CatalogState, oid: u32) -> bool {
     catalog.relation_by_id(TableId(oid)).is_none()
         && catalog.type_by_oid(oid).is_none()
         && catalog.domain(oid).is_none()
+        && catalog.function(oid).is_none()
 }
 
 /// The objects and all that depends on them, each after its dependents.
@@ -64,6 +70,7 @@ fn dependents(catalog: &CatalogState, oid: u32) -> Vec<u32> {
     all.extend(catalog.views_with(Tag::Uses(oid)).map(|view| view.id.0));
     all.extend(catalog.types_with(Tag::Uses(oid)).map(|def| def.ty.oid));
     all.extend(catalog.domains_with(Tag::Uses(oid)).map(|def| def.oid));
+    all.extend(catalog.functions_with(Tag::Uses(oid)).map(|def| def.oid));
     if catalog.table_by_id(TableId(oid)).is_some_and(|table| table.is_partitioned()) {
         all.extend(catalog.tree(TableId(oid)).into_iter().map(|table| table.id.0));
     }

@@ -102,6 +102,7 @@ pub(super) async fn declared(
         is_definer: false,
         settings: Vec::new(),
         body: String::new(),
+        stored: None,
         grants: Grants::of_new_function(),
         derived: None,
     };

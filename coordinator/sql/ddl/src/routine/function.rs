@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
 use super::function_signature::{Parameters, Returned, invalid, parameters, result_types, returned, type_of};
-use super::{derived, routines};
+use super::{derived, routines, standard_body};
 use crate::access::type_usage;
 use crate::errors::{no_privilege, wrong_object};
 use crate::lookup::{checked_owner, skip_or};
@@ -108,12 +108,14 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         is_definer: false,
         settings: Vec::new(),
         body,
+        stored: None,
         derived: None,
     };
     type_usage::check_arguments(&catalog, session.current_user(), &def)?;
     type_usage::check_result(&catalog, session.current_user(), &def)?;
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
+    def.stored = Box::pin(standard_body::bind(session, &def, create.body_form)).await?;
     if let Some(replaced) = &replaced {
         check_replaceable(&catalog, replaced, &def)?;
         Box::pin(keep_aggregates(session, replaced, &def)).await?;
@@ -205,8 +207,8 @@ pub(super) fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: 
 pub(super) async fn keep_aggregates(session: &mut dyn Context, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
     let catalog = session.catalog().await;
     let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
-    if (behavior(def), &def.body, &def.settings, &def.derived)
-        == (behavior(new), &new.body, &new.settings, &new.derived)
+    if (behavior(def), &def.body, &def.stored, &def.settings, &def.derived)
+        == (behavior(new), &new.body, &new.stored, &new.settings, &new.derived)
         || catalog.aggregates().is_empty()
     {
         return Ok(());

@@ -114,6 +114,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         collation: def.collation,
         precedes_builtins: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
+        stored: def.stored.clone(),
         derived: def.derived.clone(),
     }
 }

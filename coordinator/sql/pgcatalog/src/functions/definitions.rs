@@ -85,9 +85,12 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         let returns =
             if own.is_procedure { String::new() } else { format!(" RETURNS {}\n", result_of(catalogs, &own)) };
         let returns = format!("{returns} LANGUAGE {}\n{options}", own.language);
-        Ok(Value::text(format!("{head}{returns}AS {quote}{}{quote}\n", own.body)))
+        let body = catalogs.system().body_text(&own).unwrap_or_else(|| format!("AS {quote}{}{quote}", own.body));
+        Ok(Value::text(format!("{head}{returns}{body}\n")))
     }),
-    ("pg_get_function_sqlbody", |_, _| Ok(Value::Null)),
+    ("pg_get_function_sqlbody", |catalogs, args| {
+        Ok(Value::opt_text(own(catalogs, &args[0]).and_then(|own| catalogs.system().body_text(&own))))
+    }),
     ("pg_get_ruledef", |_, _| Ok(Value::Null)),
     ("pg_get_statisticsobjdef_columns", |_, _| Ok(Value::Null)),
     ("pg_get_statisticsobjdef", |_, _| Ok(Value::Null)),

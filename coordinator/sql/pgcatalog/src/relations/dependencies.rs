@@ -75,12 +75,14 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// A function needs its domains and the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
+/// A function needs its domains, the tables whose rows it takes or returns, and what its stored body uses. A default or a check needs
+/// the functions that it calls.
 fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for own in fill.selection.all_routines(catalog) {
-        rows.extend(calls(fill, catalog, (own.class(), int(own.oid)), &own.derived_from()));
-        let relations = own.arguments.iter().filter_map(|argument| argument.row_of).chain(own.row_of);
+        let uses = own.uses();
+        rows.extend(calls(fill, catalog, (own.class(), int(own.oid)), &uses));
+        let relations = own.row_types().chain(uses.relations.keys().copied());
         rows.extend(relations.map(|relation| needs(fill, (own.class(), int(own.oid)), relation, "n")));
         rows.extend(own.domains().flatten().map(|domain| {
             let mut row = needs(fill, (own.class(), int(own.oid)), TableId(domain.oid), "n");
@@ -130,7 +132,12 @@ fn of_types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     }
     for def in fill.selection.routines(catalog) {
         let types = def.arguments.iter().map(|own| &own.ty).chain(def.columns.iter().map(|(_, ty)| ty));
-        add("pg_proc", def.oid, &tree::Dependencies::of_types(types.map(|ty| (ty, None))));
+        let mut used = tree::Dependencies::of_types(types.map(|ty| (ty, None)));
+        if let Some(body) = &def.stored {
+            used.types.extend(&body.dependencies().types);
+            used.named.extend(&body.dependencies().named);
+        }
+        add("pg_proc", def.oid, &used);
     }
     rows
 }

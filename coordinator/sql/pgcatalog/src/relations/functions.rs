@@ -140,7 +140,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             None => (
                 if own.is_procedure { 'p' } else { 'f' },
                 if own.language == "sql" { SQL } else { PLPGSQL },
-                &*own.body,
+                if own.stored.is_some() { "" } else { &*own.body },
             ),
         };
         let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
@@ -165,6 +165,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         let set = [
             ("proowner", Value::Int(role_oid(catalog, &own.owner))),
             ("prosrc", Value::text(source)),
+            ("prosqlbody", Value::opt_text(own.stored.as_ref().and_then(|_| catalog.body_text(&own)))),
             ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
             ("prokind", char(kind)),
             ("proparallel", char(own.aggregate().and_then(|def| def.hints.parallel).unwrap_or('u'))),

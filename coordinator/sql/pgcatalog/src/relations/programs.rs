@@ -31,6 +31,7 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         .map(|own| {
             let database = || Value::text(catalog.current_database());
             let is_own = viewer.acts_as(&own.owner);
+            let source = if own.stored.is_some() { "" } else { own.body.as_str() };
             fill.row([
                 ("specific_catalog", database()),
                 ("specific_schema", Value::text(&own.schema)),
@@ -41,7 +42,7 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("routine_type", Value::opt_text(own.derived.is_none().then(|| own.kind().to_uppercase()))),
                 ("data_type", Value::opt_text(result(&own))),
                 ("routine_body", Value::text(if own.language == "sql" { "SQL" } else { "EXTERNAL" })),
-                ("routine_definition", if is_own { Value::text(&own.body) } else { Value::Null }),
+                ("routine_definition", if is_own { Value::text(source) } else { Value::Null }),
                 ("external_language", Value::text(own.language.to_uppercase())),
                 ("parameter_style", Value::text("GENERAL")),
                 ("is_deterministic", yes_or_no(own.volatility == 'i')),

@@ -101,6 +101,10 @@ impl SystemCatalog for Tutorial {
         (relation.0 == WARM).then(|| "SELECT time, device FROM conditions WHERE temp > 30".to_owned())
     }
 
+    fn body_text(&self, _: &catalog::FunctionDef) -> Option<String> {
+        None
+    }
+
     fn updatable_columns(&self, _: TableId) -> Vec<String> {
         Vec::new()
     }

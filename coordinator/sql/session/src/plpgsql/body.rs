@@ -238,6 +238,7 @@ impl Body {
             table_collations: self.table_collations.clone(),
             zero_based: self.zero_based.clone(),
             numbered_count: Some(self.numbered_count),
+            meaning: binder::Meaning::Written,
         }
     }
 }

@@ -6,6 +6,7 @@ use super::statement::{Answer, Statement};
 use crate::session::Session;
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
 use arrow::datatypes::DataType;
+use binder::{Meaning, Variables};
 use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
 use ddl::routines::{called_in, declared, executable};
@@ -103,9 +104,17 @@ async fn statements(
 ) -> Result<Option<Vec<ArrayRef>>> {
     let (body, variables) = (session.bodies.sql.of(def, || parsed_body(def))?, Arc::new(declared(def).variables()));
     let mut last = None;
-    for (statement, number) in body.iter().zip(1..) {
+    for (statement, number) in body.iter().zip(1_usize..) {
         let context = |error: Error| {
             error.without_location().context(format!("SQL function \"{}\" statement {number}", def.name))
+        };
+        let variables = match def.stored.clone() {
+            Some(stored) => {
+                let wants_one_row = returns_one(def) && number == body.len();
+                let meaning = Meaning::Stored { body: stored, position: number - 1, wants_one_row };
+                Arc::new(Variables { meaning, ..Variables::clone(&variables) })
+            }
+            None => Arc::clone(&variables),
         };
         last = Some(statement.run(session, &variables, arguments.clone()).await.map_err(context)?);
     }
@@ -138,12 +147,16 @@ async fn statements(
 /// As in PostgreSQL, the query that gives a function its one value stops at its first row, unless its WITH writes.
 fn parsed_body(def: &FunctionDef) -> Result<Arc<[Statement]>> {
     let all = parse(&def.body).map_err(Error::without_location)?;
-    let (count, returns_one) = (all.len(), !def.returns_set && !def.columns.is_empty());
+    let count = all.len();
     let statements = all.into_iter().enumerate().map(|(at, parsed)| {
-        let stops = returns_one && at + 1 == count && !binder::writes_in_with(&parsed.statement);
+        let stops = returns_one(def) && at + 1 == count && !binder::writes_in_with(&parsed.statement);
         Statement::limited(parsed, stops.then_some(1))
     });
     Ok(statements.collect())
+}
+
+fn returns_one(def: &FunctionDef) -> bool {
+    !def.returns_set && !def.columns.is_empty()
 }
 
 /// One column that is a row may stand for all the columns of the result.

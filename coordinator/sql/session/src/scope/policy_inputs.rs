@@ -4,7 +4,7 @@
 //! What is not known to depend on them alone makes the policies unfit for the past. The session's settings are no input, because
 //! the role could have chosen any values at that time too.
 //!
-//! The names in a routine's body get their meaning only when it runs. So each of its words counts as every object of that name in
+//! The names in a quoted body get their meaning only when it runs. So each of its words counts as every object of that name in
 //! the database, which may find more inputs than there are.
 
 use catalog::row_security::Policies;
@@ -163,7 +163,13 @@ impl<'a> Search<'a> {
         def.arguments.iter().flat_map(|it| &it.default).try_for_each(|default| self.stored(default, by))?;
         let role = if def.is_definer { def.owner.as_str() } else { by.current_user };
         let is_volatile = by.is_volatile || def.volatility == 'v';
-        self.body(&def.body, Use { current_user: role, reader: role, is_volatile })
+        let by = Use { current_user: role, reader: role, is_volatile };
+        let Some(stored) = &def.stored else { return self.body(&def.body, by) };
+        for statement in stored.statements()? {
+            statement.query.query.visit(&mut |part| self.expression(part, by));
+            statement.query.query.visit_queries(&mut |part| self.query(part, by));
+        }
+        Ok(())
     }
 
     fn body(&mut self, text: &str, by: Use<'a>) -> Result<()> {

@@ -148,6 +148,10 @@ impl SystemCatalog for System {
         PathNames::new(&self.catalog, &self.database, &self.search_path()).query_text(relation, pretty)
     }
 
+    fn body_text(&self, def: &catalog::FunctionDef) -> Option<String> {
+        PathNames::new(&self.catalog, &self.database, &self.search_path()).body_text(def)
+    }
+
     fn updatable_columns(&self, view: TableId) -> Vec<String> {
         write::updatable_columns(&self.catalog, view)
     }

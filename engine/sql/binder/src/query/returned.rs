@@ -17,7 +17,7 @@ use types::PgType;
 impl Binder<'_> {
     /// Its columns are converted as by an assignment. One column that is a row may stand for all of them.
     pub(crate) fn returned(&mut self, written: &ast::SelectStmt, routine: &Routine) -> Result<Query> {
-        let query = self.open_query(written)?;
+        let query = self.outermost_query(written)?;
         match &routine.result {
             ty @ PgType::Row(own) if are_fields(query.columns.iter().map(|column| &column.ty), ty) => {
                 let query =

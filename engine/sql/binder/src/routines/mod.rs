@@ -15,13 +15,13 @@ mod result_domain;
 mod substitute;
 mod support;
 
-use crate::{Binder, BoundQuery, Domains, Environment, Variable, Variables};
+use crate::{Binder, BoundQuery, Domains, Environment, Meaning, Variable, Variables};
 use proto::Result;
 use std::sync::Arc;
 use syntax::ast;
 use tree::derived::Derived;
 use tree::signatures::{Overload, instantiate};
-use tree::{Expr, Program, Stored, Volatility};
+use tree::{Expr, Program, Stored, StoredBody, Volatility};
 use types::{Collation, DomainRef, PgType};
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
@@ -59,6 +59,8 @@ pub struct Routine {
     pub precedes_builtins: bool,
     /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
     pub source: Option<String>,
+    /// Its body, if that was bound when the routine was created.
+    pub stored: Option<StoredBody>,
     pub derived: Option<Derived>,
 }
 
@@ -90,7 +92,7 @@ pub enum RoutineBody {
 }
 
 impl Routine {
-    /// Its arguments, as a body in SQL sees them.
+    /// Its arguments, as the first statement of a body in SQL sees them.
     pub fn variables(&self) -> Variables {
         let variable = |own: &RoutineParameter| Variable {
             qualifier: Some(self.name.clone()),
@@ -99,7 +101,11 @@ impl Routine {
         };
         let domains =
             self.parameters.iter().map(|own| own.domains.clone().called_in(self.collation, &own.ty)).collect();
-        Variables { all: self.parameters.iter().map(variable).collect(), domains, ..Variables::default() }
+        let meaning = match self.stored.clone() {
+            Some(body) => Meaning::Stored { body, position: 0, wants_one_row: false },
+            None => Meaning::Written,
+        };
+        Variables { all: self.parameters.iter().map(variable).collect(), domains, meaning, ..Variables::default() }
     }
 
     /// `rank` is the position of its schema in the search path.

@@ -2,8 +2,8 @@
 //! allows only when they are written out.
 
 use super::target::{Generation, TableColumn};
-use crate::Binder;
 use crate::errors::{self, type_name};
+use crate::{Binder, Meaning};
 use proto::{Error, Result, SqlState};
 use syntax::ast::{self, Const, ExprKind as Form};
 use tree::signatures::cast_context;
@@ -45,6 +45,9 @@ impl Binder<'_> {
     }
 
     pub(crate) fn default_of(&mut self, column: &TableColumn) -> Result<Expr> {
+        if matches!(self.environment.variables.meaning, Meaning::ToStore) {
+            return Ok(super::to_store::open_default(column));
+        }
         let Some(default) = &column.default else { return Ok(Expr::null(column.ty.clone())) };
         let value = self.instantiate(default, &|_| unreachable!("a default reads no column"))?;
         self.assign_to(value, column)

@@ -4,9 +4,13 @@ use super::target::Target;
 use crate::Binder;
 use crate::query::selection;
 use crate::scope::{Clause, Role};
+use crate::system_columns::ScannedColumns;
 use proto::Result;
 use syntax::ast;
-use tree::{Action, Change, Column, Expr, FromEntry, FromItem, JoinKind, Right, Rows, Select, Write};
+use tree::{
+    Action, Assignments, Change, Column, CursorName, Expr, FromEntry, FromItem, JoinKind, Returning, Right, Rows,
+    Select, Write,
+};
 
 /// The clauses of either statement.
 struct Clauses<'a> {
@@ -15,6 +19,15 @@ struct Clauses<'a> {
     from: &'a [ast::TableRef],
     condition: Option<&'a ast::Expr>,
     returning: &'a [ast::ResTarget],
+}
+
+/// The same clauses when they are bound.
+pub(super) struct BoundClauses {
+    pub set: Option<Assignments>,
+    pub others: Option<FromItem>,
+    pub filter: Option<Expr>,
+    pub cursor: Option<CursorName>,
+    pub returning: Option<Returning>,
 }
 
 impl Binder<'_> {
@@ -51,6 +64,16 @@ impl Binder<'_> {
             scanned.compute_for("UPDATE", &mut returning)?;
         }
         let set = clauses.set.map(|written| self.set_list(written, &mut target)).transpose()?;
+        self.change_of(target, scanned.as_ref(), BoundClauses { set, others, filter, cursor, returning })
+    }
+
+    pub(super) fn change_of(
+        &mut self,
+        mut target: Target,
+        scanned: Option<&ScannedColumns>,
+        clauses: BoundClauses,
+    ) -> Result<Write> {
+        let BoundClauses { set, others, filter, cursor, mut returning } = clauses;
         let mut conditions = std::mem::take(&mut target.conditions);
         target.note_read(conditions.iter().chain(&filter));
 
@@ -58,7 +81,7 @@ impl Binder<'_> {
             true => self.behind_barriers(&target.bound, std::mem::take(&mut conditions)),
             false => target.bound.source(),
         };
-        if let Some(scanned) = &scanned {
+        if let Some(scanned) = scanned {
             scanned.add_to_target(&mut from, &mut target.bound);
         }
         let is_joined = others.is_some();

@@ -7,86 +7,96 @@ use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 use syntax::ast::{self, InferClause};
-use tree::{Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored};
+use tree::{
+    Arbiters, Assignments, Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored,
+};
 use types::PgType;
 
 impl Binder<'_> {
     pub(super) fn conflict(&mut self, written: &ast::OnConflictClause, target: &mut Target) -> Result<Conflict> {
+        let arbiters = self.arbiters(written, target)?;
+        let mut conflict = self.conflict_on(arbiters, !written.set.is_empty(), target)?;
+        if !written.set.is_empty() {
+            let (excluded, set, condition) = self.update_on_conflict(written, target)?;
+            conflict.update = Some(conflict_update(target, excluded, set, condition));
+        }
+        Ok(conflict)
+    }
+
+    /// Also gives the innermost level the names of the target.
+    pub(super) fn arbiters(&mut self, written: &ast::OnConflictClause, target: &Target) -> Result<Arbiters<Expr>> {
         self.level().namespace = target.names();
-        let keys = match &written.infer {
+        let (written_items, condition) = match &written.infer {
             None if !written.set.is_empty() => {
                 let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
                 return Err(errors::syntax(message).hint("For example, ON CONFLICT (column_name)."));
             }
-            None => target.table.keys.clone(),
-            Some(InferClause::Constraint(name)) => vec![constraint(target, name)?],
-            Some(InferClause::Index { items, condition }) => self.inferred_keys(items, condition.as_ref(), target)?,
+            None => return Ok(Arbiters::All),
+            Some(InferClause::Constraint(name)) => return Ok(Arbiters::Constraint(name.last().value.clone())),
+            Some(InferClause::Index { items, condition }) => (items, condition),
+        };
+        self.in_clause(Clause::IndexExpression, |binder| {
+            let mut items = Vec::new();
+            for item in written_items {
+                // A name by itself is never a variable.
+                items.push(match item.as_name().filter(|_| !item.is_parenthesized) {
+                    Some(name) => {
+                        let all = target.relation.columns.iter().map(|own| own.name.as_str());
+                        binder.column(vec![spelled_as_in(all, name)])?
+                    }
+                    None => binder.value(item)?,
+                });
+            }
+            let condition = condition.as_ref().map(|expr| binder.condition("WHERE", expr)).transpose()?;
+            Ok(Arbiters::Index { items, condition })
+        })
+    }
+
+    /// Finds the keys. If the statement `updates`, the caller adds how.
+    pub(super) fn conflict_on(
+        &mut self,
+        arbiters: Arbiters<Expr>,
+        updates: bool,
+        target: &mut Target,
+    ) -> Result<Conflict> {
+        let means_all = matches!(arbiters, Arbiters::All);
+        let keys = match arbiters {
+            Arbiters::All => target.table.keys.clone(),
+            Arbiters::Constraint(name) => vec![constraint(target, &name)?],
+            Arbiters::Index { items, condition } => self.inferred_keys(items, condition, target)?,
         };
         if keys.iter().any(|key| key.is_deferrable) {
             let message =
                 "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        if written.infer.is_some() {
+        if !means_all {
             target.bound.needs.push((Right::Select, keys.iter().flat_map(|key| key.reads.clone()).collect()));
         }
-        let update = match written.set[..] {
-            [] => None,
-            _ if keys.iter().any(|key| key.is_exclusion) => {
-                return Err(errors::wrong_object("ON CONFLICT DO UPDATE not supported with exclusion constraints"));
-            }
-            _ if keys.len() > 1 => {
-                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes")
-                    .hint("Write a WHERE after ON CONFLICT (…) that matches only one of the indexes."));
-            }
-            // The row that it meets may be a hidden one.
-            _ if target.is_barrier => {
-                return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier")
-                    .hint("Write to the view's table instead."));
-            }
-            _ => Some(self.conflict_update(written, target)?),
-        };
-        Ok(Conflict { arbiters: keys.iter().map(|key| key.oid).collect(), means_all: written.infer.is_none(), update })
+        if updates {
+            check_updatable(&keys, target)?;
+        }
+        Ok(Conflict { arbiters: keys.iter().map(|key| key.oid).collect(), means_all, update: None })
     }
 
-    fn conflict_update(&mut self, written: &ast::OnConflictClause, target: &mut Target) -> Result<ConflictUpdate> {
+    /// The columns of `excluded`, the SET list and the condition of DO UPDATE.
+    pub(super) fn update_on_conflict(
+        &mut self,
+        written: &ast::OnConflictClause,
+        target: &mut Target,
+    ) -> Result<(Vec<Column>, Assignments, Option<Expr>)> {
         let (excluded, _) = self.row_of_table(&target.table, "excluded");
         self.level().namespace.extend(Namespace::of(excluded_names(target, &excluded)))?;
         let set = self.set_list(&written.set, target)?;
         let condition =
             written.condition.as_ref().map(|it| self.in_clause(Clause::Where, |binder| binder.condition("WHERE", it)));
-        let condition = condition.transpose()?;
-        target.note_read(&condition);
-        let read = read_of(&target.table, &excluded, set.iter().map(|(_, value)| value).chain(&condition));
-        target.bound.needs.extend((!read.is_empty()).then_some((Right::Select, read)));
-        Ok(ConflictUpdate { excluded, visible: target.conditions.clone(), condition, set })
+        Ok((excluded, set, condition.transpose()?))
     }
 
     /// The keys over exactly these items whose condition follows from the given one: each of its parts is a given part.
-    fn inferred_keys(
-        &mut self,
-
-        items: &[ast::Expr],
-        condition: Option<&ast::Expr>,
-        target: &Target,
-    ) -> Result<Vec<TableKey>> {
-        let (mut wanted, mut given) = (Vec::new(), Vec::new());
-        self.in_clause(Clause::IndexExpression, |binder| {
-            for item in items {
-                // A name by itself is never a variable.
-                wanted.push(canonical(match item.as_name().filter(|_| !item.is_parenthesized) {
-                    Some(name) => {
-                        let all = target.relation.columns.iter().map(|own| own.name.as_str());
-                        binder.column(vec![spelled_as_in(all, name)])?
-                    }
-                    None => binder.value(item)?,
-                }));
-            }
-            if let Some(expr) = condition {
-                given.extend(conjuncts(canonical(binder.condition("WHERE", expr)?)));
-            }
-            Ok(())
-        })?;
+    fn inferred_keys(&mut self, items: Vec<Expr>, condition: Option<Expr>, target: &Target) -> Result<Vec<TableKey>> {
+        let wanted = items.into_iter().map(canonical).collect::<Vec<_>>();
+        let given = condition.map(canonical).map(conjuncts).unwrap_or_default();
         let mut partial = Vec::new();
         for key in &target.table.keys {
             let mut over_target =
@@ -111,8 +121,39 @@ impl Binder<'_> {
     }
 }
 
-fn constraint(target: &Target, written: &ast::QualifiedName) -> Result<TableKey> {
-    let name = spelled_as_in(target.table.keys.iter().map(|key| key.name.as_str()), &written.last().value);
+/// # Errors
+/// If DO UPDATE is not possible with these keys.
+fn check_updatable(keys: &[TableKey], target: &Target) -> Result<()> {
+    if keys.iter().any(|key| key.is_exclusion) {
+        return Err(errors::wrong_object("ON CONFLICT DO UPDATE not supported with exclusion constraints"));
+    }
+    if keys.len() > 1 {
+        return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes")
+            .hint("Write a WHERE after ON CONFLICT (…) that matches only one of the indexes."));
+    }
+    // The row that it meets may be a hidden one.
+    if target.is_barrier {
+        return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier")
+            .hint("Write to the view's table instead."));
+    }
+    Ok(())
+}
+
+/// Also notes the privileges that its expressions take.
+pub(super) fn conflict_update(
+    target: &mut Target,
+    excluded: Vec<Column>,
+    set: Assignments,
+    condition: Option<Expr>,
+) -> ConflictUpdate {
+    target.note_read(&condition);
+    let read = read_of(&target.table, &excluded, set.iter().map(|(_, value)| value).chain(&condition));
+    target.bound.needs.extend((!read.is_empty()).then_some((Right::Select, read)));
+    ConflictUpdate { excluded, visible: target.conditions.clone(), condition, set }
+}
+
+fn constraint(target: &Target, written: &str) -> Result<TableKey> {
+    let name = spelled_as_in(target.table.keys.iter().map(|key| key.name.as_str()), written);
     target.table.keys.iter().find(|key| key.is_constraint && key.name == name).cloned().ok_or_else(|| {
         let message = format!("constraint \"{name}\" for table \"{}\" does not exist", target.table.name);
         Error::new(SqlState::UNDEFINED_OBJECT, message)
@@ -120,7 +161,7 @@ fn constraint(target: &Target, written: &ast::QualifiedName) -> Result<TableKey>
 }
 
 /// The names of the target, which may be a view's, over the row that was to be inserted.
-fn excluded_names(target: &Target, excluded: &[Column]) -> NamedRelation {
+pub(super) fn excluded_names(target: &Target, excluded: &[Column]) -> NamedRelation {
     let moved = |named: &Rc<NamedColumn>| {
         let mut value = named.value.clone();
         value.visit_mut(&mut |part| {

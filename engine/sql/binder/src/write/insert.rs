@@ -89,6 +89,11 @@ impl<'a> Given<'a> {
         Ok(Given { columns, positions, parts, overriding })
     }
 
+    /// For whole values that go to the columns at these positions.
+    pub fn at(target: &'a Target, positions: Vec<usize>, overriding: Option<OverridingKind>) -> Given<'a> {
+        Given { columns: &target.table.columns, positions, parts: Vec::new(), overriding }
+    }
+
     /// What takes the value at this place.
     fn receiver(&self, place: usize) -> &TableColumn {
         self.parts.get(place).map_or(&self.columns[self.positions[place]], |(_, part)| part)
@@ -108,7 +113,7 @@ impl<'a> Given<'a> {
     }
 
     /// The column gets something other than DEFAULT.
-    fn check(&self, column: &TableColumn) -> Result<()> {
+    pub fn check(&self, column: &TableColumn) -> Result<()> {
         match column.generation {
             Generation::Identity { .. } if self.overriding.is_some() => Ok(()),
             _ => check_given(column),
@@ -144,7 +149,7 @@ impl Binder<'_> {
     }
 
     /// Also the positions of the columns that the statement gives values to.
-    fn inserted_rows(&mut self, written: &ast::InsertStmt, target: &Target) -> Result<(Query, Vec<usize>)> {
+    pub(super) fn inserted_rows(&mut self, written: &ast::InsertStmt, target: &Target) -> Result<(Query, Vec<usize>)> {
         let given = |width: usize| Given::new(target, &written.columns, width, written.overriding);
         let Some(source) = written.source.as_deref() else {
             return Ok((self.one_row(&[], &given(0)?)?, Vec::new()));
@@ -260,7 +265,7 @@ impl Binder<'_> {
     }
 
     /// `select` with an output for each column of the table.
-    fn whole_rows(&mut self, mut select: Select, cells: Vec<Expr>, given: &Given) -> Result<Query> {
+    pub(super) fn whole_rows(&mut self, mut select: Select, cells: Vec<Expr>, given: &Given) -> Result<Query> {
         for (column, value) in given.columns.iter().zip(self.with_defaults(cells, given)?) {
             select.outputs.push(self.computed(&column.name, value));
         }

@@ -6,7 +6,7 @@ use super::target::Writable;
 use crate::locking::limit_before_locks;
 use crate::query::{row_locks, selection};
 use crate::scope::Role;
-use crate::{Binder, BoundQuery, Environment, errors};
+use crate::{Binder, BoundQuery, Environment, Meaning, errors};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use tree::{
@@ -48,6 +48,9 @@ pub fn bind_locking(
     environment: &Environment,
     is_fetched: bool,
 ) -> Result<Option<BoundLocking>> {
+    if matches!(environment.variables.meaning, Meaning::Stored { .. }) {
+        return Ok(None);
+    }
     let mut binder = Binder::new(environment, parameters);
     let mut query = binder.query(written)?;
     let locks = row_locks(&query, &written.locks)?;

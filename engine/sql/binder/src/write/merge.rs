@@ -42,18 +42,8 @@ impl Binder<'_> {
     }
 
     fn merge_clause(&mut self, written: &ast::MergeWhenClause, target: &mut Target) -> Result<MergeClause> {
-        let mut conditions = vec![target.bound.address[0].read().is(Test::Null, written.matched)];
-        if let Some(predicate) = &written.condition {
-            let mut predicate = self.in_clause(Clause::MergeWhen, |binder| binder.condition("WHEN", predicate))?;
-            // It is computed anew for each column.
-            self.stop_clock(&mut predicate)?;
-            if predicate.volatility() == Volatility::Volatile {
-                return Err(Error::unsupported("a volatile function in the condition of a WHEN clause")
-                    .hint("Call the function in the query after USING, and test its column."));
-            }
-            target.note_read([&predicate]);
-            conditions.push(predicate);
-        }
+        let predicate = self.when_predicate(written)?;
+        let condition = self.when_condition(written.matched, predicate, target)?;
         let action = match &written.action {
             ast::MergeAction::Nothing => MergeAction::Nothing,
             ast::MergeAction::Delete => {
@@ -69,13 +59,39 @@ impl Binder<'_> {
                 Ok(MergeAction::Insert(row))
             })?,
         };
-        Ok(MergeClause { condition: Expr::all(conditions), action })
+        Ok(MergeClause { condition, action })
+    }
+
+    pub(super) fn when_predicate(&mut self, written: &ast::MergeWhenClause) -> Result<Option<Expr>> {
+        let Some(predicate) = &written.condition else { return Ok(None) };
+        self.in_clause(Clause::MergeWhen, |binder| binder.condition("WHEN", predicate)).map(Some)
+    }
+
+    /// As [`MergeClause::condition`].
+    pub(super) fn when_condition(
+        &mut self,
+        is_matched: bool,
+        predicate: Option<Expr>,
+        target: &mut Target,
+    ) -> Result<Expr> {
+        let mut conditions = vec![target.bound.address[0].read().is(Test::Null, is_matched)];
+        if let Some(mut predicate) = predicate {
+            // It is computed anew for each column.
+            self.stop_clock(&mut predicate)?;
+            if predicate.volatility() == Volatility::Volatile {
+                return Err(Error::unsupported("a volatile function in the condition of a WHEN clause")
+                    .hint("Call the function in the query after USING, and test its column."));
+            }
+            target.note_read([&predicate]);
+            conditions.push(predicate);
+        }
+        Ok(Expr::all(conditions))
     }
 }
 
 /// # Errors
 /// `42601` for a clause behind one of its kind that takes all rows.
-fn check_reachable(clauses: &[ast::MergeWhenClause]) -> Result<()> {
+pub(super) fn check_reachable(clauses: &[ast::MergeWhenClause]) -> Result<()> {
     for (at, clause) in clauses.iter().enumerate() {
         if clauses[..at].iter().any(|before| before.matched == clause.matched && before.condition.is_none()) {
             return Err(errors::syntax("unreachable WHEN clause specified after unconditional WHEN clause"));

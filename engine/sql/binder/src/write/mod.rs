@@ -3,6 +3,7 @@
 //! what they show. `view` leads from a view to its table. `copy` has the condition of a COPY.
 //! `with` splits a statement whose WITH writes into parts, and `locking` has SELECT … FOR UPDATE.
 //! `current_of` finds the row of a cursor, and `drawn_numbers` the `currval` of a returned row.
+//! `to_store` binds the statements of a body that the catalog keeps, and `from_store` completes them when they run.
 
 mod assign;
 mod change;
@@ -10,12 +11,14 @@ mod conflict;
 mod copy;
 mod current_of;
 mod drawn_numbers;
+mod from_store;
 mod insert;
 mod locking;
 mod merge;
 mod returning;
 mod set;
 mod target;
+mod to_store;
 mod view;
 mod with;
 
@@ -24,6 +27,7 @@ pub use copy::bind_copy_condition;
 pub use locking::{BoundLocking, RowsCount, bind_locking};
 pub use set::bind_assignment;
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
+pub use to_store::store_statement;
 pub use view::View;
 pub use with::{Part, bind_parts, writes_in_with};
 
@@ -97,7 +101,10 @@ pub fn bind_write(
     environment: &Environment,
 ) -> Result<BoundWrite> {
     let mut binder = Binder::new(environment, parameters);
-    let write = binder.write(statement.with(), statement)?;
+    let write = match binder.stored_parts()?.and_then(|mut parts| parts.pop()) {
+        Some(with::Unfinished::Write(stored)) => *stored,
+        _ => binder.write(statement.with(), statement)?,
+    };
     binder.finish_write(write, parameters.len())
 }
 
@@ -115,19 +122,7 @@ impl Binder<'_> {
             })?);
             Ok(Query::new(Body::Values(Vec::new()), Vec::new()))
         })?;
-        let write = Write { with: named.with, ..write.expect("the closure has succeeded") };
-        if let Some(returning) = &write.returning {
-            // The queries of WITH run once more for it.
-            let mut is_volatile = false;
-            for cte in returning.query.clone().under(&write.with).with {
-                is_volatile |= cte.query.expressions().iter().any(|expr| expr.volatility() == Volatility::Volatile);
-            }
-            if is_volatile {
-                return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query")
-                    .hint("Store the rows of the WITH query in a temporary table first."));
-            }
-        }
-        Ok(write)
+        checked(Write { with: named.with, ..write.expect("the closure has succeeded") })
     }
 
     /// `announced_count` is how many parameters the client has announced.
@@ -153,4 +148,16 @@ impl Binder<'_> {
             reads_zone: self.reads_zone,
         })
     }
+}
+
+/// # Errors
+/// `0A000` if RETURNING reads a volatile query of the WITH, which would run once more for it.
+fn checked(write: Write) -> Result<Write> {
+    let Some(returning) = &write.returning else { return Ok(write) };
+    let read = returning.query.clone().under(&write.with).with;
+    if read.iter().flat_map(|cte| cte.query.expressions()).any(|expr| expr.volatility() == Volatility::Volatile) {
+        return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query")
+            .hint("Store the rows of the WITH query in a temporary table first."));
+    }
+    Ok(write)
 }

@@ -5,7 +5,7 @@ use super::assign::is_default;
 use super::target::{Generation, TableColumn, Target};
 use crate::errors::{self, type_name};
 use crate::scope::Clause;
-use crate::{Binder, BoundQuery, Environment, expr};
+use crate::{Binder, BoundQuery, Environment, Meaning, expr};
 use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::{self, ExprKind as Form, Indices, Selector, SetClause, SubLinkKind};
 use tree::{
@@ -125,6 +125,12 @@ impl Binder<'_> {
         let position = target.position(names.first().map_or("", String::as_str), Right::Update)?;
         let column = &target.table.columns[position];
         let receiver = part.of(column)?;
+        // The stored value lists the other fields, so it would erase those that the type gains later.
+        let sets_field = !part.fields.is_empty() || !part.of_element.is_empty();
+        if sets_field && matches!(self.environment.variables.meaning, Meaning::ToStore) {
+            return Err(Error::unsupported("an assignment to a field in a body with BEGIN ATOMIC")
+                .hint("Assign the whole column, or write the body as a string: LANGUAGE sql AS $$ … $$."));
+        }
         if !matches!(given, Given::Written(written) if is_default(written)) {
             check_settable(column)?;
         }
@@ -147,16 +153,20 @@ impl Binder<'_> {
                 parts.push(self.with_part(column, Expr::null(column.ty.clone()), part, value.clone())?);
                 self.with_part(column, before, part, value)?
             }
-            (false, Given::Written(written))
-                if is_default(written) && !target.bound.names_table() && check_settable(column).is_ok() =>
-            {
-                self.default_of(&TableColumn { default: column.type_default.clone(), ..column.clone() })?
-            }
+            (false, Given::Written(written)) if is_default(written) => self.default_to_set(target, column)?,
             (false, Given::Written(written)) => self.assigned(written, column)?,
             (false, Given::Bound(value)) => self.assign_to(value, column)?,
         };
         items.push(Item { position, value, is_partial, parts });
         Ok(())
+    }
+
+    /// The value of `SET column = DEFAULT`. The column of a view has only the default of its domain.
+    pub(super) fn default_to_set(&mut self, target: &Target, column: &TableColumn) -> Result<Expr> {
+        match target.bound.names_table() || check_settable(column).is_err() {
+            true => self.default_of(column),
+            false => self.default_of(&TableColumn { default: column.type_default.clone(), ..column.clone() }),
+        }
     }
 
     /// `before`, which is a value of `column`, with `value` in that part. [`Part::of`] has given `value` its type.
@@ -388,7 +398,7 @@ fn make_repeatable(query: &mut Query) -> Result<()> {
 
 /// # Errors
 /// `428C9` if the column makes its own values.
-fn check_settable(column: &TableColumn) -> Result<()> {
+pub(super) fn check_settable(column: &TableColumn) -> Result<()> {
     let kind = match column.generation {
         Generation::No | Generation::Identity { always: false } => return Ok(()),
         Generation::Identity { always: true } => "an identity column defined as GENERATED ALWAYS",

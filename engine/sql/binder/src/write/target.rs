@@ -155,6 +155,17 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
 impl Binder<'_> {
     /// Its columns belong to the innermost level, which does not get its names yet. It needs no privilege so far.
     pub(crate) fn target(&mut self, written: &ast::RangeVar, command: &'static str) -> Result<Target> {
+        let (found, alias) = self.written_target(written)?;
+        let mut target = self.found_target(found, alias, command)?;
+        target.relation.takes_schema = written.alias.is_none();
+        if written.only {
+            self.leave_out_children(&mut target);
+        }
+        Ok(target)
+    }
+
+    /// The relation that the statement names, and the name under which it knows it.
+    pub(super) fn written_target(&mut self, written: &ast::RangeVar) -> Result<(Writable, String)> {
         let writable =
             |schema: Option<&str>, name: &str| self.environment.catalog.writable(&RelationName::written(schema, name));
         let (schema, name) = self.object_name(&written.name, writable)?;
@@ -168,14 +179,15 @@ impl Binder<'_> {
             let error = errors::undefined_table(format!("relation \"{schema}{name}\" does not exist"));
             return Err(errors::at_name(error, &written.name));
         };
-        let mut target =
-            self.found_target(found, written.alias.as_ref().map_or(name, |alias| alias.name.value.clone()), command)?;
-        target.relation.takes_schema = written.alias.is_none();
-        let is_only = written.only && target.bound.names_table();
-        if is_only && !self.environment.catalog.has_own_rows(&RelationName::unchecked(target.table.id)) {
+        Ok((found, written.alias.as_ref().map_or(name, |alias| alias.name.value.clone())))
+    }
+
+    /// Applies ONLY.
+    pub(super) fn leave_out_children(&self, target: &mut Target) {
+        let name = RelationName::unchecked(target.table.id);
+        if target.bound.names_table() && !self.environment.catalog.has_own_rows(&name) {
             target.conditions.push(Expr::boolean(false));
         }
-        Ok(target)
     }
 
     pub(crate) fn found_target(&mut self, found: Writable, alias: String, command: &'static str) -> Result<Target> {

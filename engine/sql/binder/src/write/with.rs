@@ -18,7 +18,7 @@ pub enum Part {
 }
 
 /// A part while the types of the parameters may still be found.
-enum Unfinished {
+pub(super) enum Unfinished {
     Write(Box<Write>),
     Query(Box<Query>),
 }
@@ -42,7 +42,10 @@ pub fn bind_parts(
         Unfinished::Write(write) => binder.finish_write(*write, parameters.len()).map(|it| Part::Write(Box::new(it))),
         Unfinished::Query(query) => binder.finish(*query, parameters.len()).map(|it| Part::Query(Box::new(it))),
     };
-    let parts = binder.parts(statement)?;
+    let parts = match binder.stored_parts()? {
+        Some(parts) => parts,
+        None => binder.parts(statement)?,
+    };
     parts.into_iter().map(|part| finished(&mut binder, part)).collect()
 }
 
@@ -123,7 +126,7 @@ impl Binder<'_> {
     }
 
     /// `SELECT * FROM rows`, which have the names and types of `columns`.
-    fn all_of(&mut self, name: &str, rows: Rows, columns: &[Column]) -> Result<Query> {
+    pub(super) fn all_of(&mut self, name: &str, rows: Rows, columns: &[Column]) -> Result<Query> {
         self.in_level(Level::default(), |binder| {
             let columns = columns.iter().map(|column| binder.new_column(&column.name, column.ty.clone(), Role::Input));
             let columns = columns.collect::<Vec<_>>();

@@ -241,7 +241,17 @@ pub struct CreateFunctionStmt {
     pub body: Option<String>,
     /// Where the body begins, if the statement has it without any escapes.
     pub body_location: Location,
+    pub body_form: BodyForm,
     pub options: Vec<FunctionOption>,
+}
+
+/// How the body of a routine is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BodyForm {
+    Quoted,
+    Return,
+    /// `BEGIN ATOMIC … END`
+    Atomic,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -39,6 +39,13 @@ impl Printer<'_> {
         (items.join(&format!(",{}", self.line(4))), computed.collect())
     }
 
+    /// As [`Printer::from`], where no list may stand.
+    pub(super) fn one_item(&mut self, from: &FromItem) -> String {
+        let beside = from.sources().into_iter().flat_map(|source| &source.columns).map(|column| column.id).collect();
+        let layout = Layout::of(from, &|source| self.layout(source));
+        self.joins(from, layout.as_ref(), &beside, false)
+    }
+
     /// `None` unless all columns of the source are known.
     fn layout(&self, source: &FromEntry) -> Option<Layout> {
         match &source.rows {
@@ -167,7 +174,7 @@ impl Printer<'_> {
     }
 
     /// The relation of a source, and the names of the source's columns.
-    fn relation(&self, source: &FromEntry) -> Option<(NamedRelation, Vec<String>)> {
+    pub(super) fn relation(&self, source: &FromEntry) -> Option<(NamedRelation, Vec<String>)> {
         let own_names = source.columns.iter().map(|column| column.name.clone());
         let (schema, name) = match &source.rows {
             Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
@@ -213,7 +220,7 @@ impl Printer<'_> {
     }
 
     /// With `shows_fields`, each field of a column that is a row has one of the names.
-    fn name_columns(&mut self, source: &FromEntry, alias: &str, names: &[String], shows_fields: bool) {
+    pub(super) fn name_columns(&mut self, source: &FromEntry, alias: &str, names: &[String], shows_fields: bool) {
         let alias = quote_ident(alias);
         let qualified = names.iter().map(|name| format!("{alias}.{}", quote_ident(name))).collect::<Vec<_>>();
         let mut rest = qualified.iter().cloned();

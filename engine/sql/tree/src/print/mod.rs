@@ -4,8 +4,9 @@
 //! have now, and each constant has its type, so that it means the same in every session with the same search path.
 //!
 //! `expr` has expressions, `calls` functions, aggregates and windows, `query` the clauses of a query, `from` its sources,
-//! `join_names` the names that their columns need, and `words` identifiers, constants and types.
+//! `join_names` the names that their columns need, and `words` identifiers, constants and types. `body` has the body of a routine.
 
+mod body;
 mod calls;
 mod expr;
 mod from;
@@ -13,9 +14,10 @@ mod join_names;
 mod query;
 mod words;
 
+pub use body::body;
 pub use types::quote_ident;
 
-use crate::{ColumnRef, CteRef, Stored, StoredColumn, StoredQuery};
+use crate::{ColumnRef, CteRef, Stored, StoredColumn, StoredQuery, StoredWrite};
 use proto::{ColumnId, TableId};
 use std::collections::{HashMap, HashSet};
 use types::PgType;
@@ -123,6 +125,8 @@ struct Printer<'a> {
     aliases: HashSet<String>,
     /// The name under which each source was printed.
     source_names: HashMap<*const crate::FromEntry, String>,
+    /// The queries of a WITH that stand for writes.
+    writes: HashMap<CteRef, StoredWrite>,
 }
 
 /// An expression, without parentheses around it.
@@ -176,6 +180,7 @@ impl<'a> Printer<'a> {
             relation_names,
             aliases,
             source_names: HashMap::new(),
+            writes: HashMap::new(),
         }
     }
 

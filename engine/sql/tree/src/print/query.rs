@@ -61,7 +61,7 @@ impl Printer<'_> {
         query.locks().iter().filter_map(clause).collect()
     }
 
-    fn with(&mut self, query: &Query) -> String {
+    pub(super) fn with(&mut self, query: &Query) -> String {
         if query.with.is_empty() {
             return String::new();
         }
@@ -80,7 +80,8 @@ impl Printer<'_> {
                 Some(false) => "NOT MATERIALIZED ",
                 None => "",
             };
-            let rows = self.query(&cte.query);
+            let write = self.writes.remove(&cte.id);
+            let rows = self.statement(&cte.query, write.as_ref());
             ctes.push(format!("{head} AS {materialized}({}{rows}{})", self.line(9), self.line(8)));
         }
         let recursive = if query.with.iter().any(|cte| cte.recursive) { "RECURSIVE " } else { "" };
@@ -166,7 +167,7 @@ impl Printer<'_> {
     }
 
     /// Notes what is written for each column that the query computes.
-    fn define_columns(&mut self, select: &Select) {
+    pub(super) fn define_columns(&mut self, select: &Select) {
         if let Some(Grouping { keys, aggregates, masks, .. }) = &select.grouping {
             for Computed { column, value } in keys {
                 let text = self.text(value);
@@ -198,7 +199,7 @@ impl Printer<'_> {
         }
     }
 
-    fn item(&mut self, value: &Expr, name: &str) -> String {
+    pub(super) fn item(&mut self, value: &Expr, name: &str) -> String {
         let (sql, name) = (self.whole(value), quote_ident(name));
         let is_name = value.as_column().and_then(|id| self.columns.get(&id)).map(|text| text.precedence);
         match sql.strip_suffix(".*") {

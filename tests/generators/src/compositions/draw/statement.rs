@@ -37,10 +37,11 @@ impl Draw<'_> {
             self.prepare(&format!("SET enable_{method} = {}", !self.has_only_loops));
         }
         self.prepare(&format!("SET search_path = {}", self.dice.pick(&SEARCH_PATHS)));
-        let (kind, steps) = match self.dice.below(14) {
+        let (kind, steps) = match self.dice.below(16) {
             0..2 => ("locks", self.locks(&scope.small())),
             2 => ("effects", self.effects(&scope)),
             3 => ("triggers", self.triggered(&scope.small())),
+            4 | 5 => ("stored bodies", self.bound_early(&scope.small())),
             _ => {
                 let query = self.query(&scope, ALL, Need::Any);
                 let step = Step { is_ordered: query.facts.is_ordered, ..Step::new(&query.sql) };
@@ -66,6 +67,27 @@ impl Draw<'_> {
     fn effects(&self, scope: &Scope) -> Vec<Step> {
         let statement = self.taking(scope, &self.source(scope), "", true);
         vec![Step::new("DELETE FROM log"), statement, Step::new("SELECT v FROM log")]
+    }
+
+    /// A call of a function with `BEGIN ATOMIC`, after its names have come to mean other things. The function may first be created
+    /// again from the text that the server prints.
+    fn bound_early(&self, scope: &Scope) -> Vec<Step> {
+        let query = self.query(scope, ALL, Need::Any).sql;
+        let (result, statement) = match self.dice.one_in(3) {
+            true => {
+                ("SETOF target".to_owned(), format!("INSERT INTO target {} {query} RETURNING *", self.column_names()))
+            }
+            false => (format!("TABLE (a int, b int, c text, d {})", self.ty.sql), query),
+        };
+        let name = self.define("FUNCTION", &format!("() RETURNS {result} BEGIN ATOMIC {statement}; END"));
+        let mut steps = vec!["BEGIN".to_owned(), format!("SET LOCAL search_path = {}", self.dice.pick(&SEARCH_PATHS))];
+        if self.dice.one_in(2) {
+            steps.push(format!("DO $$BEGIN EXECUTE pg_get_functiondef('{name}'::regproc); END$$"));
+        }
+        let hidden = &self.table(scope).name;
+        steps.push(format!("CREATE TEMP TABLE {hidden} AS SELECT * FROM {hidden} WHERE k % 2 = 0"));
+        steps.extend([format!("SELECT * FROM {name}()"), "ROLLBACK".to_owned()]);
+        steps.iter().map(|sql| Step::new(sql)).collect()
     }
 
     /// The second session may hold some rows first. In the end, it shows which rows it can still lock.

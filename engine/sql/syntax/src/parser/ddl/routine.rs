@@ -1,8 +1,8 @@
 //! Functions, procedures and triggers.
 
 use crate::ast::{
-    ArgClass, CreateFunctionStmt, CreateTrigStmt, DdlStmt, FuncReturn, FunctionOption, FunctionParameter, Ident,
-    Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition, TypeName,
+    ArgClass, BodyForm, CreateFunctionStmt, CreateTrigStmt, DdlStmt, FuncReturn, FunctionOption, FunctionParameter,
+    Ident, Location, ObjectWithArgs, TriggerActionTime, TriggerEvent, TriggerTransition, TypeName,
 };
 use crate::parser::Parser;
 use crate::parser::statement::{content_location, redundant_option, set_once};
@@ -13,7 +13,7 @@ impl Parser<'_> {
     pub(super) fn create_routine(&mut self, or_replace: bool, is_procedure: bool) -> Result<DdlStmt> {
         let (name, parameters, returns) = (self.object_name()?, self.routine_parameters()?, self.returns()?);
         let (mut language, mut implied_language, mut body, mut options) = (None, None, None, Vec::new());
-        let mut body_location = Location::default();
+        let (mut body_location, mut body_form) = (Location::default(), BodyForm::Quoted);
         while !self.is_at_end() {
             let location = self.location();
             if self.eat("AS") {
@@ -22,11 +22,11 @@ impl Parser<'_> {
                 set_once(&mut body, text, location)?;
             } else if self.eat("LANGUAGE") {
                 set_once(&mut language, self.ident()?, location)?;
-            } else if let Some(text) = self.standard_body()? {
+            } else if let Some((form, text)) = self.standard_body()? {
                 if body.replace(text).is_some() {
                     return Err(Error::new(SqlState::INVALID_FUNCTION_DEFINITION, "duplicate function body specified"));
                 }
-                implied_language = Some(Ident::new("sql"));
+                (implied_language, body_form) = (Some(Ident::new("sql")), form);
             } else {
                 let option = self.routine_option()?;
                 let may_repeat = matches!(option, FunctionOption::Set(_) | FunctionOption::ForPlanner);
@@ -46,15 +46,16 @@ impl Parser<'_> {
             language,
             body,
             body_location,
+            body_form,
             options,
         };
         Ok(DdlStmt::CreateFunction(create))
     }
 
     /// `RETURN …` or `BEGIN ATOMIC … END`, as the text of a body in quotes. Its statements stay as their author wrote them.
-    fn standard_body(&mut self) -> Result<Option<String>> {
+    fn standard_body(&mut self) -> Result<Option<(BodyForm, String)>> {
         if !self.eat("BEGIN ATOMIC") {
-            return self.after("RETURN", Self::returned);
+            return Ok(self.after("RETURN", Self::returned)?.map(|text| (BodyForm::Return, text)));
         }
         let mut statements = Vec::new();
         while !self.eat("END") {
@@ -67,7 +68,7 @@ impl Parser<'_> {
             }
             self.require(";")?;
         }
-        Ok(Some(statements.join(";\n")))
+        Ok(Some((BodyForm::Atomic, statements.join(";\n"))))
     }
 
     fn returned(&mut self) -> Result<String> {
