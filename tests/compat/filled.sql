@@ -416,3 +416,11 @@ CREATE TABLE scrapes (time timestamptz, metric text, labels jsonb, value float8,
 SELECT create_distributed_hypertable('scrapes', 'time', '_series', 1);
 INSERT INTO scrapes SELECT '2024-01-01', 'up', jsonb_build_object('instance', 'h' || n), n FROM generate_series(1, 9) n;
 SELECT reorder_chunk(c) FROM show_chunks('scrapes') c;
+-- Bodies that are bound when they are created, and a privilege that an owner lacks.
+-- > SELECT tokens_above(1), (SELECT relacl::text LIKE '%=arwDxt/%' FROM pg_class WHERE relname = 'spent_tokens')
+CREATE TABLE tokens (n int PRIMARY KEY);
+CREATE PROCEDURE add_token(n int) BEGIN ATOMIC INSERT INTO tokens VALUES (n), (n + 1) ON CONFLICT (n) DO NOTHING; END;
+CREATE FUNCTION tokens_above(low int) RETURNS bigint RETURN (SELECT count(*) FROM tokens WHERE n > low);
+CALL add_token(1);
+ALTER TABLE tokens RENAME TO spent_tokens;
+REVOKE DELETE ON spent_tokens FROM CURRENT_USER;

@@ -187,19 +187,26 @@ fn acl_of(catalog: &CatalogState, object: Securable, place: Option<usize>) -> Op
     };
     let mut held = BTreeMap::<_, String>::new();
     for one in all.chars() {
-        for grant in grants.0.iter().filter(|grant| grant.column == column && letter(grant.privilege) == one) {
+        for grant in grants
+            .0
+            .iter()
+            .filter(|grant| !grant.is_withheld && grant.column == column && letter(grant.privilege) == one)
+        {
             let letters = held.entry((&grant.grantor, name_of(&grant.grantee))).or_default();
             letters.extend([one].into_iter().chain(grant.is_grantable.then_some('*')));
         }
     }
-    if held.is_empty() && usual.0.is_empty() {
+    let withheld = grants.0.iter().filter(|grant| grant.is_withheld && column.is_none());
+    let withheld = withheld.map(|grant| letter(grant.privilege)).collect::<Vec<_>>();
+    if held.is_empty() && withheld.is_empty() && usual.0.is_empty() {
         return None;
     }
+    let kept = all.chars().filter(|one| column.is_none() && !withheld.contains(one)).collect::<String>();
     let others = held
         .iter()
         .map(|((grantor, grantee), letters)| acl::item(grantee, letters, grantor.as_deref().unwrap_or(owner)));
     let mut items =
-        column.is_none().then(|| acl::item(owner, all, owner)).into_iter().chain(others).collect::<Vec<_>>();
+        (!kept.is_empty()).then(|| acl::item(owner, &kept, owner)).into_iter().chain(others).collect::<Vec<_>>();
     if !usual.0.is_empty() {
         // A function or a type had the item for everybody first.
         items.sort_by_key(|item| !item.starts_with('='));
@@ -249,7 +256,10 @@ pub(crate) fn rights_acl(owner: &str, rights: &Rights, letters: &[(Right, char)]
         Some((grantee, *letter))
     });
     let order = letters.iter().map(|(_, letter)| *letter).collect::<String>();
-    listed(owner, &order, granted)
+    let kept = letters.iter().filter(|(right, _)| !right.is_withheld_in(rights)).map(|(_, letter)| *letter);
+    let kept = kept.collect::<String>();
+    let own = (!kept.is_empty()).then(|| acl::item(owner, &kept, owner));
+    own.into_iter().chain(listed(owner, &order, granted).into_iter().skip(1)).collect()
 }
 
 /// The owner has all letters, others those that were granted.

@@ -118,11 +118,6 @@ const DOCUMENTED: &[Rule] = &[
                 && it.commits_during(it.ours, it.round).any(|event| has(event, removes_keys))
         },
     ),
-    ("Owners cannot revoke their own privileges", |it| {
-        let has_line = |words| it.past.iter().any(|event| event.step.sql().contains(words));
-        let only_outcome_differs = (it.ours.answered, &it.ours.response) == (it.theirs.answered, &it.theirs.response);
-        only_outcome_differs && has_line("OWNER TO") && has_line("REVOKE ALL")
-    }),
     ("The holder of a lock passes those who wait for it even with `NOWAIT` or `pg_try_advisory_lock`", |it| {
         it.ours.step.sql().contains("pg_try_")
             && it.own().any(|event| event.step.sql().contains("lock_shared"))

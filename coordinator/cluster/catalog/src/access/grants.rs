@@ -1,6 +1,6 @@
 //! What is granted on relations, their columns, functions and types, by whom, and who may pass it on.
 //!
-//! An owner needs no grant and may grant everything. Each other grantor has his grant option from the owner, through any number
+//! An owner has every privilege that was not revoked from it, and may grant all. Each other grantor has his grant option from the owner, through any number
 //! of others: what loses that chain goes with it, or keeps it from being cut.
 
 use crate::{CatalogState, Grant, Grants, Privilege, Securable, Tag, errors};
@@ -81,7 +81,8 @@ impl CatalogState {
     /// As superuser, owner, or by a grant on the whole or on the column.
     pub fn may_on(&self, role: &str, object: Securable, privilege: Privilege, column: Option<ColumnId>) -> bool {
         let Some(owner) = self.owner_of(object) else { return false };
-        if self.acts_as(role, owner) {
+        let owner_has_it = !self.grants(object).withhold(privilege);
+        if self.is_superuser(role) || (owner_has_it && self.acts_as(role, owner)) {
             return true;
         }
         let database = match object {
@@ -90,7 +91,7 @@ impl CatalogState {
             Securable::Type(oid) => self.type_naming(oid).map(|[database, ..]| database),
         };
         let held = self.inherited_in(role, database.unwrap_or_default());
-        held.contains(owner)
+        (owner_has_it && held.contains(owner))
             || self.grants(object).allow(&held, privilege, column)
             || match privilege {
                 Privilege::Select => held.contains("pg_read_all_data"),

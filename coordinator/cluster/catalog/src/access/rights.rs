@@ -38,7 +38,7 @@ impl CatalogState {
             return true;
         }
         let held = self.inherited_in(role, database);
-        self.is_owner(&held, owner, database)
+        (self.is_owner(&held, owner, database) && !wanted.is_withheld_in(rights))
             || is_granted(rights, |(grantee, _)| grantee, &held, |(_, right)| *right == wanted)
     }
 

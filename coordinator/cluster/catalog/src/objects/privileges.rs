@@ -106,16 +106,24 @@ pub struct Grant {
     /// `WITH GRANT OPTION`.
     #[serde(default)]
     pub is_grantable: bool,
+    /// The entry grants nothing. It says that the privilege was revoked from the owner, whoever that is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withheld: bool,
 }
 
 impl Grant {
     /// By the owner, on the whole.
     pub fn plain(grantee: Grantee, privilege: Privilege) -> Grant {
-        Grant { grantee, privilege, column: None, grantor: None, is_grantable: false }
+        Grant { grantee, privilege, column: None, grantor: None, is_grantable: false, is_withheld: false }
+    }
+
+    /// The entry that takes a privilege from the owner. It names no role, so it also applies to the next owner.
+    pub fn withheld(privilege: Privilege) -> Grant {
+        Grant { is_withheld: true, ..Grant::plain(Grantee::Public, privilege) }
     }
 
     fn covers(&self, privilege: Privilege, column: Option<ColumnId>) -> bool {
-        self.privilege == privilege && (self.column.is_none() || self.column == column)
+        !self.is_withheld && self.privilege == privilege && (self.column.is_none() || self.column == column)
     }
 }
 
@@ -146,6 +154,11 @@ impl Grants {
         is_granted(&self.0, |grant| &grant.grantee, roles, |grant| grant.covers(privilege, column))
     }
 
+    /// Whether the privilege was revoked from the owner.
+    pub fn withhold(&self, privilege: Privilege) -> bool {
+        self.0.contains(&Grant::withheld(privilege))
+    }
+
     /// Whether the role itself has the grant option.
     pub fn may_pass_on(&self, role: &str, privilege: Privilege, column: Option<ColumnId>) -> bool {
         self.to(None).chain(self.to(Some(role))).any(|grant| grant.is_grantable && grant.covers(privilege, column))
@@ -173,8 +186,13 @@ impl Grants {
 
     /// With `is_grantable` only the option goes. What goes on the whole goes on the columns too.
     pub(crate) fn remove(&mut self, revoked: &Grant, cascade: bool) -> Result<()> {
-        let is_meant =
-            |grant: &&Grant| grant.grantor == revoked.grantor && revoked.covers(grant.privilege, grant.column);
+        if revoked.is_withheld {
+            self.0.remove(revoked);
+            return Ok(());
+        }
+        let is_meant = |grant: &&Grant| {
+            !grant.is_withheld && grant.grantor == revoked.grantor && revoked.covers(grant.privilege, grant.column)
+        };
         let (mut left, mut loses_option) = (self.clone(), false);
         for grant in self.to(revoked.grantee.name()).filter(is_meant) {
             left.0.remove(grant);
@@ -217,6 +235,29 @@ pub enum Right {
     Usage,
     /// `EXECUTE` on `seriatim.load_rules` in a database.
     LoadRules,
+    /// This and the following ones grant nothing: see [`Right::withheld`].
+    OwnerLacksConnect,
+    OwnerLacksTemporary,
+    OwnerLacksCreate,
+    OwnerLacksUsage,
+}
+
+impl Right {
+    /// The entry which says that the right was revoked from the owner. It names no role, so it also applies to the next owner.
+    pub fn withheld(self) -> Option<(Grantee, Right)> {
+        let lack = match self {
+            Right::Connect => Right::OwnerLacksConnect,
+            Right::Temporary => Right::OwnerLacksTemporary,
+            Right::Create => Right::OwnerLacksCreate,
+            Right::Usage => Right::OwnerLacksUsage,
+            _ => return None,
+        };
+        Some((Grantee::Public, lack))
+    }
+
+    pub fn is_withheld_in(self, rights: &Rights) -> bool {
+        self.withheld().is_some_and(|entry| rights.contains(&entry))
+    }
 }
 
 /// Beside those of the owner.

@@ -38,15 +38,17 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
     }
     match objects {
         PrivTarget::Named(kind @ ("schema" | "database" | "foreign server"), names) => {
-            if granting.option {
-                warn_without_effect(
-                    session,
-                    &format!("grant options on a {kind}"),
-                    "Only its owner grants and revokes.",
-                );
-                if !granting.grant {
-                    return done(tag);
+            match (granting.option, granting.grant) {
+                // Nobody has such an option.
+                (true, false) => return done(tag),
+                (true, true) => {
+                    warn_without_effect(
+                        session,
+                        &format!("grant options on a {kind}"),
+                        "Only its owner grants and revokes.",
+                    );
                 }
+                (false, _) => {}
             }
             for written in names {
                 let name = &written.last().folded();
@@ -61,18 +63,23 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
             chosen(privileges, kind, &[("usage", ())])?;
             let catalog = session.catalog().await;
             for written in names {
-                if let Some(object) = type_usage::securable(session, &catalog, kind, written)? {
-                    on_object(session, granting, privileges, object, &grantees).await?;
+                match type_usage::securable(session, &catalog, kind, written)? {
+                    Some(object) => on_object(session, granting, privileges, object, &grantees).await?,
+                    None => on_builtin(session, granting, "built-in types")?,
                 }
             }
         }
-        PrivTarget::Named(kind @ ("language" | "tablespace"), _) => {
-            chosen(privileges, kind, &[(if *kind == "tablespace" { "create" } else { "usage" }, ())])?;
-            warn_without_effect(session, &format!("privileges on {kind}s"), "Every role may use them.");
+        PrivTarget::Named("language", _) => {
+            chosen(privileges, "language", &[("usage", ())])?;
+            on_builtin(session, granting, "languages")?;
+        }
+        PrivTarget::Named("tablespace", _) => {
+            chosen(privileges, "tablespace", &[("create", ())])?;
+            warn_without_effect(session, "privileges on tablespaces", "A tablespace stores nothing here.");
         }
         _ => {
             rights::on_load_rules(session, granting, privileges, objects, &grantees).await?;
-            for object in securables(session, objects).await? {
+            for object in securables(session, granting, objects).await? {
                 on_object(session, granting, privileges, object, &grantees).await?;
             }
         }
@@ -82,6 +89,16 @@ pub async fn run(session: &mut dyn Context, granting: &GrantStmt) -> Result<Outc
 
 pub(super) fn invalid(text: String) -> Error {
     Error::new(SqlState::INVALID_GRANT_OPERATION, text)
+}
+
+fn of_system() -> Error {
+    Error::unsupported("changing the privileges on a system catalog or its schema")
+        .hint("Every role may read the catalogs of a database that it can connect to. Revoke CONNECT to hide them.")
+}
+
+/// The error for a name that is no user's schema.
+pub(super) fn missing_schema(name: &str) -> Error {
+    if pgcatalog::is_system_schema(name) { of_system() } else { no_schema(name) }
 }
 
 pub(crate) async fn checked_grantee(session: &mut dyn Context, name: &Ident) -> Result<Grantee> {
@@ -137,7 +154,27 @@ pub(crate) fn chosen_of(
     Ok(if is_all { [&Privilege::OF_TABLES[..], &[Privilege::Usage]].concat() } else { found })
 }
 
-/// Whoever revokes a right must not believe that something is protected now.
+/// PUBLIC holds the privileges on these objects. So, as in PostgreSQL, revoking one from a single role changes nothing.
+///
+/// # Errors
+/// `0A000` for revoking one from PUBLIC, because everybody would keep it.
+fn on_builtin(session: &mut dyn Context, granting: &GrantStmt, objects: &str) -> Result<()> {
+    if !granting.grant && !granting.option && granting.grantees.iter().any(|name| name.folded() == "public") {
+        return Err(Error::unsupported(format!("revoking privileges on {objects} from PUBLIC")).hint(
+            "Every role may use them. Revoke the privileges on your own tables, functions and schemas instead.",
+        ));
+    }
+    warn_without_effect(session, &format!("privileges on {objects}"), "Every role may use them.");
+    Ok(())
+}
+
+/// # Errors
+/// `55000` while a server of the previous release may still run, which would take the entry for a grant.
+pub(super) fn check_withholding(catalog: &CatalogState) -> Result<()> {
+    catalog.check_version(proto::version::WIRE.current, "revoking a privilege from the owner")
+}
+
+/// Only for a statement whose being ignored gives nobody more rights than it asks for.
 pub(crate) fn warn_without_effect(session: &mut dyn Context, what: &str, hint: &str) {
     session.notice(Notice::warning(SqlState::WARNING, format!("{what} have no effect")).hint(hint));
 }
@@ -162,7 +199,12 @@ async fn on_server(
 ) -> Result<()> {
     chosen(privileges, "foreign server", &[("usage", ())])?;
     let (catalog, node) = (session.catalog().await, NodeName(name.to_owned()));
-    session.check_owner_of("foreign server", name, &catalog.node(&node)?.owner).await?;
+    let owner = &catalog.node(&node)?.owner;
+    session.check_owner_of("foreign server", name, owner).await?;
+    if !grant && grantees.contains(&Grantee::Role(owner.clone())) && !catalog.is_superuser(owner) {
+        return Err(Error::unsupported("revoking USAGE on a data node from its owner")
+            .hint("Give the node to another role with REASSIGN OWNED."));
+    }
     for grantee in grantees.iter().cloned() {
         let name = node.clone();
         let change = match grant {
@@ -236,7 +278,7 @@ async fn memberships(
     Ok(())
 }
 
-async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<Vec<Securable>> {
+async fn securables(session: &mut dyn Context, granting: &GrantStmt, objects: &PrivTarget) -> Result<Vec<Securable>> {
     let (catalog, mut found) = (session.catalog().await, Vec::new());
     let is_of = |kind: &str, is_procedure: bool| kind == "routine" || is_procedure == (kind == "procedure");
     let is_not = |name: &str, kind: &str| wrong_object(format!("\"{name}\" is not a {kind}"));
@@ -244,7 +286,11 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
         PrivTarget::Named(kind, names) => {
             for written in names {
                 let name = &written.schema_and_name();
-                match session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))? {
+                let missing = || match pgcatalog::relation_exists(name.0.as_deref(), &name.1) {
+                    true => of_system(),
+                    false => session.caller().no_relation(&catalog, name),
+                };
+                match session.find(&catalog, name).ok_or_else(missing)? {
                     Relation::Table(_) | Relation::View(_) if *kind == "sequence" => return Err(is_not(&name.1, kind)),
                     relation => found.push(Securable::Relation(relation.id())),
                 }
@@ -257,7 +303,7 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
                     Some(own) => return Err(is_not(&own.signature(), kind)),
                     None if rights::is_load_rules(wanted) => {}
                     None if !tree::signatures::functions(&wanted.name.last().folded()).is_empty() => {
-                        warn_without_effect(session, "privileges on built-in functions", "Every role may call them.");
+                        on_builtin(session, granting, "built-in functions")?;
                     }
                     None => return Err(function::missing(wanted)),
                 }
@@ -266,7 +312,7 @@ async fn securables(session: &mut dyn Context, objects: &PrivTarget) -> Result<V
         PrivTarget::InSchemas(kind, schemas) => {
             for Ident { value: name, .. } in schemas {
                 let schema = catalog.database(session.database())?.schemas.get(name);
-                let missing = || no_schema(name);
+                let missing = || missing_schema(name);
                 let relations =
                     schema.ok_or_else(missing)?.relations.values().filter_map(|id| catalog.relation_by_id(*id));
                 if ["table", "sequence"].contains(kind) {
@@ -338,19 +384,32 @@ async fn on_object(
             false => return Err(catalog.denied(object)),
         };
         passed_count += 1;
-        // An owner has everything.
-        let is_owner = |grantee: &&Grantee| granting.grant && matches!(grantee, Grantee::Role(name) if name == owner);
-        for grantee in grantees.iter().filter(|grantee| !is_owner(grantee)).cloned() {
-            let grant = Grant { grantee, privilege, column, grantor: grantor.clone(), is_grantable: granting.option };
+        for grantee in grantees.iter().cloned() {
+            if matches!(&grantee, Grantee::Role(name) if name == owner) {
+                let (is_withheld, is_own) = (grants.withhold(privilege), grantor.is_none() && column.is_none());
+                let grant = Grant::withheld(privilege);
+                match (granting.grant, is_withheld) {
+                    (true, false) => continue,
+                    (true, true) if is_own => {
+                        session.change(CatalogChange::RemoveGrant { object, grant, cascade: false }).await?;
+                        continue;
+                    }
+                    // An owner keeps its grant options.
+                    (false, false) if is_own && !granting.option => {
+                        check_withholding(&catalog)?;
+                        session.change(CatalogChange::AddGrant { object, grant }).await?;
+                    }
+                    _ => {}
+                }
+            }
+            let (grantor, is_grantable) = (grantor.clone(), granting.option);
+            let grant = Grant { grantee, privilege, column, grantor, is_grantable, is_withheld: false };
             let change = match granting.grant {
                 true => CatalogChange::AddGrant { object, grant },
                 false => CatalogChange::RemoveGrant { object, grant, cascade: granting.cascade },
             };
             session.change(change).await?;
         }
-    }
-    if !granting.grant && grantees.contains(&Grantee::Role(owner.to_owned())) {
-        warn_without_effect(session, "revocations from the owner", "An owner always has all privileges.");
     }
     if passed_count == 0 || (passed_count < wanted.len() && privileges[0].name.value != "all") {
         let described = catalog.described(object);

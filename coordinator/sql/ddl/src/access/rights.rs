@@ -1,6 +1,9 @@
 //! GRANT and REVOKE on databases, schemas and `load_rules`, and ALTER DEFAULT PRIVILEGES.
 
-use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
+use super::grant::{
+    Privileges, check_withholding, checked_grantee, chosen, chosen_of, missing_schema, warn_not_passed_on,
+    warn_without_effect,
+};
 use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_schema};
@@ -20,7 +23,7 @@ pub(crate) async fn on_schema(
     let rights = chosen(privileges, "schema", &[("usage", Right::Usage), ("create", Right::Create)])?;
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
     if !catalog.database(&database)?.schemas.contains_key(name) {
-        return Err(no_schema(name));
+        return Err(missing_schema(name));
     }
     let user = session.current_user();
     if catalog.owns_schema(user, &database, name) {
@@ -61,11 +64,24 @@ async fn change(
     rights: &[Right],
     grantees: &[Grantee],
 ) -> Result<()> {
-    for grantee in grantees {
-        for right in rights {
-            let (database, schema, grantee) = (database.to_owned(), schema.cloned(), grantee.clone());
-            session.change(CatalogChange::SetRight { database, schema, grantee, right: *right, held }).await?;
+    let catalog = session.catalog().await;
+    let found = catalog.database(database)?;
+    let (owner, granted) = match schema.and_then(|name| found.schemas.get(name)) {
+        Some(own) => (&own.owner, &own.rights),
+        None => (&found.owner, &found.rights),
+    };
+    let mut entries = Vec::new();
+    for right in rights {
+        entries.extend(grantees.iter().map(|grantee| ((grantee.clone(), *right), held)));
+        let is_withheld = granted.as_ref().is_some_and(|all| right.is_withheld_in(all));
+        if is_withheld == held && grantees.contains(&Grantee::Role(owner.clone())) {
+            check_withholding(&catalog)?;
+            entries.extend(right.withheld().map(|entry| (entry, !held)));
         }
+    }
+    for ((grantee, right), held) in entries {
+        let (database, schema) = (database.to_owned(), schema.cloned());
+        session.change(CatalogChange::SetRight { database, schema, grantee, right, held }).await?;
     }
     Ok(())
 }
@@ -108,6 +124,12 @@ pub async fn default_privileges(session: &mut dyn Context, alter: &AlterDefaultP
     for grantee in &alter.grantees {
         let grantee = checked_grantee(session, grantee).await?;
         for maker in &makers {
+            // What is revoked for one schema only undoes what was granted for it.
+            let is_own = grantee == Grantee::Role(maker.clone()) && alter.schemas.is_empty();
+            if is_own && !alter.grant && !catalog.is_superuser(maker) {
+                return Err(Error::unsupported("revoking default privileges from the role that creates the objects")
+                    .hint("Revoke the privilege on each object after you have created it."));
+            }
             for schema in &schemas {
                 for privilege in &privileges {
                     let grant = DefaultGrant {
@@ -151,10 +173,10 @@ pub(super) async fn on_load_rules(
         return Err(no_privilege("permission denied for function load_rules"));
     }
     if granting.option {
-        warn_without_effect(session, "grant options on load_rules", "Only superusers grant and revoke.");
         if !granting.grant {
             return Ok(());
         }
+        warn_without_effect(session, "grant options on load_rules", "Only superusers grant and revoke.");
     }
     for grantee in grantees.iter().cloned() {
         let (database, right, held) = (session.database().to_owned(), Right::LoadRules, granting.grant);

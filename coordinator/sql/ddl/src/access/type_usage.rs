@@ -1,7 +1,7 @@
 //! `USAGE` on types: the types that GRANT and REVOKE name, and the checks for routines. As in PostgreSQL, the privilege is needed to
 //! declare something with a type, and never to read or write its values.
 
-use super::grant::{invalid, warn_without_effect};
+use super::grant::invalid;
 use crate::Context;
 use crate::errors::wrong_object;
 use crate::type_names::column_type;
@@ -11,7 +11,7 @@ use proto::Result;
 use syntax::ast::{QualifiedName, TypeName};
 use tree::derived::Support;
 
-/// What a name after `ON TYPE` or `ON DOMAIN` means. For a built-in type it warns, and returns `None`.
+/// What a name after `ON TYPE` or `ON DOMAIN` means. `None` for a built-in type.
 ///
 /// # Errors
 /// `42704` for an unknown type, `42809` for one that should be a domain, `0LP01` for an array type.
@@ -39,9 +39,6 @@ pub(super) fn securable(
     }
     if kind == "domain" && found.and_then(|oid| catalog.domain(oid)).is_none() {
         return Err(wrong_object(format!("\"{name}\" is not a domain")));
-    }
-    if found.is_none() {
-        warn_without_effect(session, "privileges on built-in types", "Every role may use them.");
     }
     Ok(found.map(Securable::Type))
 }

@@ -68,6 +68,13 @@ impl Altered {
                 continue;
             }
             check_only(&catalog, before, &now)?;
+            // DISABLE TRIGGER ALL switches foreign keys where the rows are stored, and ONLY spares those tables.
+            for partition in catalog.tree(id).into_iter().skip(1) {
+                if current(session, partition.id).await?.disabled_keys != partition.disabled_keys {
+                    let keys = partition.disabled_keys.iter().copied().collect();
+                    session.change(CatalogChange::SetDisabledKeys { table: partition.id, keys }).await?;
+                }
+            }
             let known = Piece::all_of(before).iter().map(Piece::oid).collect::<Vec<_>>();
             for piece in Piece::all_of(&now) {
                 if !known.contains(&piece.oid()) {

@@ -8,21 +8,14 @@ use crate::errors::{duplicate_object, invalid_definition, not_allowed, undefined
 use crate::lookup::{column_of, owned, skip_or};
 use crate::names::checked_name;
 use binder::Definition;
-use catalog::{
-    CatalogChange, {CatalogState, Relation},
-};
+use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use definitions::{Firing, TableDef, TriggerDef, TriggerTiming};
 use proto::{Error, Result, SqlState};
-use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{
     CreateTrigStmt, Ident, ObjectWithArgs, QualifiedName, TriggerActionTime, TriggerEvent, TriggerFiring,
     TriggerTransition,
 };
-
-/// The first cluster version that records disabled foreign keys.
-const DISABLED_KEYS_VERSION: u32 = 25;
-const VIEW_TRIGGERS_VERSION: u32 = 25;
 
 pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Result<&'static str> {
     // Dumps of TimescaleDB have it, but hypertables need none.
@@ -40,6 +33,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigStmt) -> Resul
         return Err(duplicate_object(format!("trigger \"{name}\" for relation \"{}\" already exists", table.name)));
     }
     let catalog = session.catalog().await;
+    if !catalog.may(session.current_user(), table.id, Privilege::Trigger) {
+        return Err(catalog.denied(Securable::Relation(table.id)));
+    }
     check_kind(&catalog, &table, create)?;
     let called = ObjectWithArgs { name: create.function.clone(), args: Some(Vec::new()) };
     let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
@@ -153,9 +149,6 @@ fn check_kind(catalog: &CatalogState, on: &TableDef, create: &CreateTrigStmt) ->
         () if instead && create.condition.is_some() => refused("cannot have WHEN conditions"),
         () if instead && create.events.iter().any(has_columns) => refused("cannot have column lists"),
         () if !create.transitions.is_empty() => wrong("Triggers on views cannot have transition tables."),
-        () if catalog.cluster_version() < VIEW_TRIGGERS_VERSION => {
-            Err(Error::unsupported("a trigger on a view during an upgrade").hint("Finalize the upgrade first."))
-        }
         () => Ok(()),
     }
 }
@@ -245,22 +238,15 @@ pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident
 }
 
 /// In PostgreSQL, a foreign key is a set of triggers: those of the referring table check, and those of the referenced one act.
-/// Only a superuser may disable them. Rails tries it in any role, so the others get a warning instead of an error.
+/// Only a superuser may switch them.
 async fn switch_foreign_keys(session: &mut dyn Context, table: &TableDef, disables: bool) -> Result<()> {
     let catalog = session.catalog().await;
     let referring = catalog.keys_referring_to(table.id).map(|(_, key)| key.oid).collect::<Vec<u32>>();
-    let has_keys = !table.foreign_keys.is_empty() || !referring.is_empty();
-    let obstacle = match session.is_superuser().await {
-        false => Some("only a superuser can disable them"),
-        true if catalog.cluster_version() < DISABLED_KEYS_VERSION => Some("the upgrade is not finalized"),
-        true => None,
-    };
-    if let Some(obstacle) = obstacle.filter(|_| disables) {
-        if has_keys {
-            let text = format!("the foreign keys of table \"{}\" stay in force, because {obstacle}", table.name);
-            session.notice(Notice::warning(SqlState::WARNING, text));
-        }
-        return Ok(());
+    let has_keys = catalog.tree(table.id).iter().any(|own| !own.foreign_keys.is_empty()) || !referring.is_empty();
+    if has_keys && !session.is_superuser().await {
+        let text = format!("permission denied: the foreign keys of table \"{}\" are system triggers", table.name);
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text)
+            .hint("Write TRIGGER USER to switch only your own triggers, or act as a superuser."));
     }
     // Only the setting of the table that stores a row counts.
     for table in catalog.tree(table.id).into_iter().filter(|table| !table.is_partitioned()) {

@@ -32,9 +32,23 @@ SELECT format('REVOKE %s on %s', privilege, object), NULL, ARRAY[format('REVOKE 
 ) AS objects (object, privileges, acl), unnest(privileges) AS privilege
 WHERE acl IS NOT NULL AND privilege NOT IN (SELECT privilege_type FROM aclexplode(nullif(acl, '{}')) WHERE grantee = 0) ORDER BY 1;
 
+-- step: privileges that owners lack
+SELECT format('REVOKE %s on %s from its owner', privilege_type, object), NULL,
+    ARRAY[format('REVOKE %s ON %s FROM %s', privilege_type, object, owner::regrole)], NULL
+FROM (
+    SELECT 'SEQUENCE ' || name, 's'::"char", relowner, relacl FROM relations WHERE relkind = 'S'
+    UNION ALL SELECT 'TABLE ' || name, 'r', relowner, relacl FROM relations WHERE relkind <> 'S'
+    UNION ALL SELECT format('SCHEMA %I', nspname), 'n', nspowner, nspacl FROM schemas
+    UNION ALL SELECT format('ROUTINE %s', oid::regprocedure), 'f', proowner, proacl FROM functions WHERE prokind <> 'w'
+    UNION ALL SELECT format('TYPE %s', oid::regtype), 'T', typowner, typacl FROM types
+) AS objects (object, kind, owner, acl), aclexplode(acldefault(kind, owner)) AS usual
+WHERE acl IS NOT NULL AND grantee = owner AND privilege_type <> 'MAINTAIN' AND owner IN (SELECT oid FROM roles WHERE NOT rolsuper)
+    AND privilege_type NOT IN (SELECT held.privilege_type FROM aclexplode(nullif(acl, '{}')) AS held WHERE held.grantee = owner)
+ORDER BY 1;
+
 -- step: privileges
 SELECT format('privileges on %s', object), relation, format('REVOKE ALL ON %s FROM PUBLIC', object) || array_remove(array_agg(
-    CASE WHEN grantee <> owner THEN format('GRANT %s%s ON %s TO %s%s', privilege_type, columns, object,
+    CASE WHEN grantee <> owner OR columns <> '' THEN format('GRANT %s%s ON %s TO %s%s', privilege_type, columns, object,
         CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END, CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END) END), NULL),
     NULL
 FROM (
