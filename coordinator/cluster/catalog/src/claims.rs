@@ -423,7 +423,7 @@ impl Claims {
 
     fn function(&mut self, def: &FunctionDef) {
         self.place(&def.database, &def.schema, &def.owner);
-        self.dependencies(&def.derived_from());
+        self.dependencies(&def.uses());
         def.arguments.iter().for_each(|argument| self.ty(&argument.ty));
         def.columns.iter().for_each(|(_, ty)| self.ty(ty));
         self.expressions(def.arguments.iter().filter_map(|argument| argument.default.as_ref()));

@@ -98,6 +98,10 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
     let database = session.database().to_owned();
     let before = session.catalog().await;
     let is_own = |own: &&std::sync::Arc<FunctionDef>| own.database == database && own.owner == role;
+    // Their stored bodies may use the role's relations, and each other.
+    for oid in before.functions_with(Tag::Role(role)).filter(is_own).map(|own| own.oid).collect::<Vec<_>>() {
+        dependents::release_body(session, oid).await?;
+    }
     let of_rows = before.functions_with(Tag::Role(role)).filter(is_own).filter(|own| own.row_types().next().is_some());
     let in_order = of_rows.flat_map(|own| before.derived_from(own.oid).filter(is_own).chain([own])).collect::<Vec<_>>();
     for own in in_order {

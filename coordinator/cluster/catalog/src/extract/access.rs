@@ -26,7 +26,8 @@ impl Extraction<'_> {
                 && backup.may_in_schema(&role, database, schema, Right::Usage)
         };
         let all = backup.grants(object);
-        let (kept, _) = Grants::proven(all.0.iter().filter(|grant| !is_wider || had_effect(grant)).cloned().collect());
+        let stays = |grant: &&Grant| !is_wider || grant.is_withheld || had_effect(grant);
+        let (kept, _) = Grants::proven(all.0.iter().filter(stays).cloned().collect());
         if kept != *all {
             self.notes.push(format!(
                 "some privileges on {} are not restored, because more roles can enter its schema or database than before",

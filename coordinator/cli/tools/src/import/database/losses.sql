@@ -48,11 +48,7 @@ FROM (
 ) AS objects (class, id, acl, usual) LEFT JOIN pg_init_privs ON (classoid, objoid, objsubid) = (class, id, 0)
 WHERE acl IS NOT NULL AND (id < 16384 OR (class, id) IN (TABLE members)) AND EXISTS (
     SELECT privilege_type FROM aclexplode(coalesce(initprivs, usual)) WHERE grantee = 0
-    EXCEPT SELECT privilege_type FROM aclexplode(nullif(acl, '{}')) WHERE grantee = 0)
-UNION ALL
-SELECT format('REVOKE on %s from its owner', name), NULL, NULL, 'an owner has all privileges here'
-FROM relations WHERE relacl IS NOT NULL AND relkind IN ('r', 'p') AND relowner NOT IN (TABLE trusted) AND EXISTS (
-    SELECT FROM unnest('{SELECT, INSERT, UPDATE, DELETE, TRUNCATE}'::text[]) AS privilege WHERE NOT has_table_privilege(relowner, oid, privilege));
+    EXCEPT SELECT privilege_type FROM aclexplode(nullif(acl, '{}')) WHERE grantee = 0);
 
 -- step: what changes neither rows nor rules, optional
 SELECT format('partitions of %s', c.name), NULL, NULL, 'it becomes one table, with the rows of ' || string_agg(relid::text, ', ' ORDER BY relid)
