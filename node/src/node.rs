@@ -444,6 +444,10 @@ impl NodeChunks for Node {
         self.stored(move |store| chunks.into_iter().try_for_each(|chunk| store.seal_sorted(chunk, &layout))).await
     }
 
+    async fn purge(&self, step: proto::purge::PurgeStep) -> Result<proto::purge::PurgeAnswer> {
+        self.stored(move |store| store.purge(step)).await
+    }
+
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.stored(move |store| store.drop_chunks(&chunks)).await
     }

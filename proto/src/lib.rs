@@ -41,6 +41,7 @@ pub mod metrics;
 pub mod numeric;
 pub mod peer;
 pub mod protobuf;
+pub mod purge;
 pub mod raw_bytes;
 pub mod scan;
 pub mod series_key;

@@ -192,6 +192,11 @@ pub struct Sql {
     #[arg(long, default_value = "20m", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]
     pub history: Duration,
 
+    /// Deleted rows and dropped columns leave all files within this time after --history has passed them. For a bucket, that
+    /// holds if --tier-keep is at most half of it
+    #[arg(long, default_value = "24h", env = "SERIATIM_PURGE_WITHIN", value_name = "TIME", value_parser = duration)]
+    pub purge_within: Duration,
+
     /// A replication slot that is further behind is lost, and no longer keeps removed rows and dropped chunks
     #[arg(long, default_value = "24h", env = "SERIATIM_SLOT_AGE_MAX", value_name = "TIME", value_parser = duration)]
     pub slot_age_max: Duration,
@@ -200,7 +205,7 @@ pub struct Sql {
     pub tier: crate::options::Tier,
 
     /// For how long objects that no chunk needs any more stay in the bucket
-    #[arg(long, default_value = "24h", env = "SERIATIM_TIER_KEEP", value_name = "TIME", value_parser = duration)]
+    #[arg(long, default_value = "12h", env = "SERIATIM_TIER_KEEP", value_name = "TIME", value_parser = duration)]
     pub tier_keep: Duration,
 
     #[command(flatten)]

@@ -63,6 +63,9 @@ pub trait Objects: Debug + Send + Sync {
     fn cached_bytes(&self) -> u64 {
         0
     }
+
+    /// Removes all other objects from the cache.
+    fn retain_cached(&self, _keys: &[String]) {}
 }
 
 /// The defaults are for a reader without a cache.

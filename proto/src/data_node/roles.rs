@@ -6,6 +6,7 @@
 //! A method has a default only if it can be made of other methods. So a wrapper cannot drop a call by omitting it.
 
 use crate::health::DiskHealth;
+use crate::purge::{PurgeAnswer, PurgeStep};
 use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use crate::tier::{ReplicaMove, SetAccess, TierStats};
 use crate::{
@@ -224,6 +225,9 @@ pub trait NodeChunks: Send + Sync + 'static {
 
     /// Removes chunks and their files. Idempotent; durable on return.
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()>;
+
+    /// Takes one step of a purge. It must not be called before the upgrade to this release is finalized.
+    async fn purge(&self, step: PurgeStep) -> Result<PurgeAnswer>;
 }
 
 /// Copies of whole replicas, for catch-ups, moves and backups, and their moves to and from the tier.

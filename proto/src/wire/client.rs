@@ -354,6 +354,11 @@ impl NodeChunks for GrpcNode {
         Ok(reply.seqs.into_iter().map(CommitSeq).collect())
     }
 
+    async fn purge(&self, step: crate::purge::PurgeStep) -> Result<crate::purge::PurgeAnswer> {
+        let reply = self.copies.clone().purge(convert::json_to(&step)).await.map_err(retry)?;
+        convert::json_from(reply.get_ref())
+    }
+
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         let layout = Some(convert::layout_to(layout));
         let request = v1::SealRequest { chunks: convert::chunks_to(chunks), layout };

@@ -236,6 +236,12 @@ impl Service for Adapter<dyn DataNode> {
         Ok(Response::new(v1::LastCommitsReply { seqs: seqs.into_iter().map(|seq| seq.0).collect() }))
     }
 
+    async fn purge(&self, request: Request<v1::Json>) -> Reply<v1::Json> {
+        let step = convert::json_from(request.get_ref()).map_err(error::to_status)?;
+        let answer = self.node.purge(step).await.map_err(error::to_status)?;
+        Ok(Response::new(convert::json_to(&answer)))
+    }
+
     async fn seal_chunks(&self, request: Request<v1::SealRequest>) -> Reply<v1::Empty> {
         let v1::SealRequest { chunks, layout } = request.into_inner();
         let layout = convert::layout_from(layout).map_err(error::to_status)?;

@@ -2,6 +2,7 @@
 
 use super::{ChunkRecord, Manifest};
 use crate::manifest::deletes::DeletesRecord;
+use proto::purge::DroppedColumns;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::SegmentRecord;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,9 @@ pub struct ChunkEdit {
     pub deletes: Option<Replaced>,
     /// The chunk's horizon is raised to it.
     pub horizon: CommitSeq,
+    /// They are added to the chunk's.
+    #[serde(default, skip_serializing_if = "DroppedColumns::is_empty")]
+    pub dropped: DroppedColumns,
 }
 
 /// The chunk has another deletes file, or none any more.
@@ -61,8 +65,8 @@ pub struct Progress {
 impl ChunkEdit {
     /// It changes nothing but the layout.
     pub fn new(id: ReplicaId, layout: ChunkLayout) -> ChunkEdit {
-        let (removed, added) = (Vec::new(), Vec::new());
-        ChunkEdit { id, layout, sealed_before: None, removed, added, deletes: None, horizon: CommitSeq::ZERO }
+        let (removed, added, dropped) = Default::default();
+        ChunkEdit { id, layout, sealed_before: None, removed, added, deletes: None, horizon: CommitSeq::ZERO, dropped }
     }
 }
 
@@ -105,8 +109,10 @@ impl Manifest {
             deletes: None,
             horizon: CommitSeq::ZERO,
             caught_up: CommitSeq::ZERO,
+            dropped: DroppedColumns::default(),
         });
         chunk.layout = edit.layout;
+        chunk.dropped.add(&edit.dropped);
         chunk.sealed_before = edit.sealed_before.unwrap_or(chunk.sealed_before);
         chunk.segments.retain(|segment| !edit.removed.contains(&segment.number));
         chunk.segments.extend(edit.added);

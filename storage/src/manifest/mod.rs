@@ -20,6 +20,7 @@ pub use edit::{ChunkEdit, Edit, Progress, Replaced};
 pub use file::{ManifestFile, Stored};
 
 use crate::manifest::deletes::DeletesRecord;
+use proto::purge::DroppedColumns;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use segment::{Place, SegmentRecord};
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,8 @@ pub struct ChunkRecord {
     /// Up to which commit it last took rows from another replica.
     #[serde(default)]
     pub caught_up: CommitSeq,
+    #[serde(default, skip_serializing_if = "DroppedColumns::is_empty")]
+    pub dropped: DroppedColumns,
 }
 
 impl ChunkRecord {

@@ -36,7 +36,7 @@ const SHARE_BYTES_PER_ENTRY: usize = 64;
 /// The hash of a row's key, its segment and its position.
 pub(super) type Entry = (u64, u64, u32);
 
-/// Hashes depend on the types of the key's columns. The index of identities has no columns.
+/// Hashes depend on the types of the key's columns. The index of identities has the columns that they ignore, and no types.
 pub(super) type KeyIndexes = HashMap<(ReplicaId, Vec<ColumnId>, Vec<DataType>), KeyIndex>;
 
 #[derive(Default)]

@@ -41,7 +41,10 @@ impl Core {
         self.log.truncate_before(durable.log_needed).map_err(|error| {
             self.poison(error.to_string());
             StorageError::Poisoned(error.to_string())
-        })
+        })?;
+        let start = self.log.start();
+        self.state.lock().logged_removals.forget_before(start);
+        Ok(())
     }
 
     fn progress(&self, manifest: &Manifest, edit: &Edit) -> Progress {

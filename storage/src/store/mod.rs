@@ -16,7 +16,8 @@
 //!   appended, a crash takes commits from the end only.
 //! - A transaction that was staged and lost in a restart stays refused: its rows could only come in part. One that could
 //!   not be given changes is refused until what it was doing then is discarded, or it is aborted.
-//! - Rows that were removed, and that no snapshot shows any more, are nowhere but in the log (`vacuum`).
+//! - Rows that were removed, and that no snapshot shows any more, are nowhere but in the log (`vacuum`) and in segments,
+//!   until a `purge` takes them out of both.
 //! - A chunk of which a listed file is missing, or whose deletes file is damaged, is closed and its files are left alone.
 //! - A start, a commit, a seal and a compaction never read a tiered segment, and no failure of a tier poisons the store.
 //! - After a failed fsync, or a panic in a background thread or under a `PanicGuard`, the store is poisoned: every call fails.

@@ -183,6 +183,7 @@ fn listed(vfs: &dyn Vfs, places: &Places, manifest: &Manifest, there: &BTreeSet<
         chunk.sealed_before = record.sealed_before;
         chunk.horizon = if manifest.exact_horizons { record.horizon } else { record.horizon.max(manifest.vacuumed) };
         chunk.caught_up = record.caught_up;
+        chunk.dropped = record.dropped.clone();
         chunk.segments = Arc::new(segments.collect());
         let missing = places.files_of(*id, record).into_iter().find(|path| !there.contains(path));
         chunk.damage = missing.map(|path| Damage { path, offset: 0, reason: "the file is missing".to_owned() });
@@ -225,6 +226,7 @@ fn listed(vfs: &dyn Vfs, places: &Places, manifest: &Manifest, there: &BTreeSet<
         oldest_read: CommitSeq::ZERO,
         vacuumed: manifest.vacuumed,
         log_starts: Default::default(),
+        logged_removals: Default::default(),
         unlisted_horizons: BTreeSet::new(),
     }
 }

@@ -35,6 +35,9 @@ impl State {
                 staged.segments().iter().for_each(|private| self.garbage.add(private.segment.path()));
                 continue;
             }
+            if !staged.removals().is_empty() {
+                self.logged_removals.note(id, seq, commit_lsn);
+            }
             if let Some(layout) = staged.layout().filter(|_| self.chunks.get(&id).is_none()) {
                 let horizon = self.vacuumed_at_start;
                 self.chunks.insert(id, Chunk { horizon, ..Chunk::new(layout.clone()) });

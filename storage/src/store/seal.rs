@@ -167,7 +167,7 @@ impl Core {
         self.wait_briefly(state, |state| state.txns.values().any(is_earlier))
     }
 
-    fn wait_briefly(&self, state: &mut MutexGuard<State>, is_busy: impl FnMut(&mut State) -> bool) -> bool {
+    pub(super) fn wait_briefly(&self, state: &mut MutexGuard<State>, is_busy: impl FnMut(&mut State) -> bool) -> bool {
         !self.changed.wait_while_for(state, is_busy, DRAIN_TIMEOUT.min(self.options.lock_wait_max) / 2).timed_out()
     }
 

@@ -5,6 +5,7 @@
 use lru::LruCache;
 use parking_lot::Mutex;
 use proto::metrics::METRICS;
+use std::collections::HashSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -103,6 +104,15 @@ impl Cache {
         self.remove(piece);
     }
 
+    /// Discards the pieces of all other objects.
+    pub fn retain(&self, objects: &HashSet<u128>) {
+        let mut others = Vec::new();
+        for queue in self.queues.lock().iter() {
+            others.extend(queue.sizes.iter().map(|(piece, _)| *piece).filter(|piece| !objects.contains(&piece.object)));
+        }
+        others.into_iter().for_each(|piece| self.discard(piece));
+    }
+
     fn list(&self, piece: Piece, length: u64, is_metadata: bool) {
         let (mut queues, bytes) = (self.queues.lock(), length.next_multiple_of(BLOCK_BYTES));
         let queue = &mut queues[usize::from(is_metadata || piece.number == 0)];
@@ -133,6 +143,10 @@ impl Cache {
     fn path(&self, piece: Piece) -> PathBuf {
         self.dir.join(format!("{:032x}-{}", piece.object, piece.number))
     }
+}
+
+pub(crate) fn object_hash(key: &str) -> u128 {
+    xxhash_rust::xxh3::xxh3_128(key.as_bytes())
 }
 
 fn piece_named(name: &str) -> Option<Piece> {

@@ -2,7 +2,7 @@
 //!
 //! They run on threads of their own, so that neither transfers nor waiting readers hold up commits and queries.
 
-use crate::cache::{Cache, Piece};
+use crate::cache::{Cache, Piece, object_hash};
 use crate::client::Client;
 use crate::reader::{CachedReader, DirectReader, Object, Span};
 use crate::s3::Failure;
@@ -136,6 +136,10 @@ impl Objects for NodeObjects {
 
     fn cached_bytes(&self) -> u64 {
         self.shared.cache.bytes()
+    }
+
+    fn retain_cached(&self, keys: &[String]) {
+        self.shared.cache.retain(&keys.iter().map(|key| object_hash(key)).collect());
     }
 }
 

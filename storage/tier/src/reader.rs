@@ -33,7 +33,7 @@ pub(crate) struct Object {
 
 impl Object {
     pub fn new(requests: Arc<Requests>, key: &str, bytes: u64) -> Object {
-        Object { requests, key: key.into(), hash: xxhash_rust::xxh3::xxh3_128(key.as_bytes()), bytes }
+        Object { requests, key: key.into(), hash: crate::cache::object_hash(key), bytes }
     }
 
     fn piece(&self, number: u64) -> Piece {

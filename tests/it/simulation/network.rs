@@ -286,6 +286,7 @@ calls! {
         Retry changed_series(request: ChangesRequest) -> Vec<ChangedSeries>;
         Retry last_commits(chunks: Vec<ReplicaId>) -> Vec<CommitSeq>;
         Retry seal_chunks(chunks: Vec<ReplicaId>, layout: ChunkLayout) -> ();
+        Retry purge(step: proto::purge::PurgeStep) -> proto::purge::PurgeAnswer;
         Retry drop_chunks(chunks: Vec<ReplicaId>) -> ();
     ]
 }

@@ -38,6 +38,7 @@ mod run;
 mod server;
 mod session;
 mod slots;
+mod store_options;
 mod tables;
 mod tests;
 mod tiers;

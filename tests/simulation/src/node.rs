@@ -1,8 +1,8 @@
 //! A data node: the real store, behind calls that may be late or lost. A task does the work of the store's threads.
 
-use crate::executor::{Host, Simulated, between, now, one_of, percent, sleep, sleep_ms, spawn};
+use crate::executor::{Host, Simulated, between, now, percent, sleep, sleep_ms, spawn};
 use crate::network::{Trouble, lost};
-use crate::workload::{TIER_KEEP, Workload};
+use crate::workload::TIER_KEEP;
 use crate::world::{Node, World};
 use crate::{by_key, tables};
 use async_trait::async_trait;
@@ -24,34 +24,14 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::{StorageError, Store, StoreOptions, participant};
+use storage::{StorageError, Store, participant};
 use tokio::sync::oneshot;
 
 /// A connection breaks when its packets are lost for so long.
 const SILENCE_MAX: Duration = Duration::from_millis(1000);
 
 pub fn start(world: &Arc<World>, index: usize) {
-    // Small segments are combined before they can make a window, unless that takes many of them. A window needs several seals.
-    let (merge_segments_min, sealing_percent, seal_age_ms) = if index == 1 { (1000, 50, 400) } else { (2, 15, 1500) };
-    let options = StoreOptions {
-        background: false,
-        reserve_bytes: 0,
-        log_segment_bytes_max: 64 << 10,
-        // In some runs of a node, every transaction spills.
-        spill_bytes: if world.has_faults() && percent(10) { 64 } else { 1 << 20 },
-        // In others, rows soon move into segments, and those are compacted.
-        seal_age: Duration::from_millis(if percent(sealing_percent) { seal_age_ms } else { 300_000 }),
-        address_pin: Duration::from_millis(20),
-        merge_segments_min,
-        window_length: one_of(&[4, 16, 64]),
-        window_segment_bytes: 512,
-        sync_delay: Duration::from_millis(if percent(50) { 200 } else { 1000 }),
-        stage_wait_max: Duration::ZERO,
-        lock_wait_max: Duration::ZERO,
-        bucket: world.bucket.clone().map(|bucket| Arc::new(bucket) as _),
-        tier_dir: (world.workload == Workload::Tiers && world.bucket.is_none()).then(|| "/tier".into()),
-        ..StoreOptions::default()
-    };
+    let options = crate::store_options::draw(world, index);
     let (host, sync_delay) = (Host::Node(index), options.sync_delay);
     let (disk, own) = (Arc::new(world.disk(host)), Arc::new(Simulated(host)));
     let store = match Store::open(disk, own.clone(), own, Path::new("/node"), options) {
@@ -409,6 +389,10 @@ impl NodeChunks for Connection {
         let seal =
             move |node: &mut Node| chunks.into_iter().try_for_each(|chunk| node.store.seal_sorted(chunk, &layout));
         self.call(Reaction::Retry, seal).await
+    }
+
+    async fn purge(&self, step: proto::purge::PurgeStep) -> Result<proto::purge::PurgeAnswer> {
+        self.call(Reaction::Retry, move |node| node.store.purge(step)).await
     }
 
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {

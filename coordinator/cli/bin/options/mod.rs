@@ -20,6 +20,8 @@ use std::time::Duration;
 const SUPERUSER_PASSWORD: &str = "SERIATIM_SUPERUSER_PASSWORD";
 /// The default of `--history`, for the demo, which has no such flag.
 const HISTORY: Duration = Duration::from_secs(20 * 60);
+/// The same for `--purge-within`.
+const PURGE_WITHIN: Duration = Duration::from_hours(24);
 
 pub struct ClusterOptions {
     pub data_dir: PathBuf,
@@ -78,7 +80,11 @@ impl ClusterOptions {
             backups: None,
             tier: Tier::default(),
             alerts: rules::NotifierOptions::default(),
-            core: cluster::ClusterOptions { history: HISTORY, ..cluster::ClusterOptions::default() },
+            core: cluster::ClusterOptions {
+                history: HISTORY,
+                purge_within: Some(PURGE_WITHIN),
+                ..cluster::ClusterOptions::default()
+            },
         }
     }
 
@@ -121,6 +127,7 @@ impl ClusterOptions {
                 replicas: args.replication.options(),
                 history: args.history,
                 slot_age_max: args.slot_age_max,
+                purge_within: Some(args.purge_within),
                 tier: cluster::TierOptions { bucket: args.tier.bucket()?, keep: args.tier_keep },
                 ..args.timeouts.options()
             },

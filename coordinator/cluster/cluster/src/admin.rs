@@ -39,6 +39,8 @@ pub enum AdminRequest {
     Slot(SlotRequest),
     Tier,
     ClaimTier,
+    Deletions(Vec<proto::TableId>),
+    Purge { tables: Vec<proto::TableId>, until: CommitSeq },
 }
 
 /// JSON text.
@@ -89,6 +91,19 @@ pub struct Verified {
     pub digests: Vec<(NodeName, Result<Digest>)>,
     /// Those that could be read do not all have the same rows.
     pub differ: bool,
+}
+
+/// What is still stored of a table's deleted rows and dropped columns.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Deletions {
+    pub table: proto::TableId,
+    /// Rows that only a log, a dropped chunk or a former object has are not counted.
+    pub rows_count: u64,
+    pub columns_count: usize,
+    /// The oldest of those rows was deleted at this time, or shortly before.
+    pub oldest_us: Option<i64>,
+    /// What keeps a purge from removing them, as people read it.
+    pub holders: BTreeSet<String>,
 }
 
 /// What one transaction sends with NOTIFY.

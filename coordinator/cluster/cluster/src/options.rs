@@ -29,6 +29,8 @@ pub struct ClusterOptions {
     pub history: Duration,
     /// A replication slot that is further behind is lost.
     pub slot_age_max: Duration,
+    /// Deleted rows leave the files within this time after the history has passed them. `None`: only when a statement asks.
+    pub purge_within: Option<Duration>,
 }
 
 impl Default for ClusterOptions {
@@ -46,6 +48,7 @@ impl Default for ClusterOptions {
             tier: TierOptions::default(),
             history: Duration::ZERO,
             slot_age_max: Duration::from_hours(24),
+            purge_within: None,
         }
     }
 }
@@ -117,6 +120,6 @@ pub struct TierOptions {
 
 impl Default for TierOptions {
     fn default() -> Self {
-        TierOptions { bucket: None, keep: Duration::from_hours(24) }
+        TierOptions { bucket: None, keep: Duration::from_hours(12) }
     }
 }

@@ -2,12 +2,14 @@
 
 use crate::Cluster;
 use catalog::{ChunkKey, NodeDef, Period};
-use cluster::admin::{AdminRequest, Backlog, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified};
+use cluster::admin::{
+    AdminRequest, Backlog, Deletions, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified,
+};
 use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Request};
 use cluster::status::ClusterStatus;
 use proto::tier::Tier;
-use proto::{CommitSeq, Error, ReplicaId, Result, SqlState};
+use proto::{CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -87,6 +89,25 @@ impl Cluster {
     /// 55000 without a bucket; the bucket's, the log's.
     pub async fn claim_tier(&self) -> Result<usize> {
         self.admin_with_effect(AdminRequest::ClaimTier).await
+    }
+
+    /// What is still stored of the tables' deleted rows and dropped columns. Tables without any are left out.
+    ///
+    /// # Errors
+    /// 55000 before the upgrade is finalized.
+    pub async fn deletions(&self, tables: Vec<TableId>) -> Result<Vec<Deletions>> {
+        self.catalog().check_version(proto::version::WIRE.current, "listing deleted rows")?;
+        self.admin(AdminRequest::Deletions(tables)).await
+    }
+
+    /// Takes what was deleted up to this snapshot out of the tables' files, even if the history would keep it. Returns what is left
+    /// of it. A dropped column needs two calls, the second with a later snapshot.
+    ///
+    /// # Errors
+    /// 55000 before the upgrade is finalized; the nodes'.
+    pub async fn purge(&self, tables: Vec<TableId>, until: CommitSeq) -> Result<Vec<Deletions>> {
+        self.catalog().check_version(proto::version::WIRE.current, "VACUUM FULL")?;
+        self.admin(AdminRequest::Purge { tables, until }).await
     }
 
     /// Keeps every snapshot that is taken after this call readable, also under later leaders, until the hold is moved past it or

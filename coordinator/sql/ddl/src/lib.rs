@@ -75,7 +75,7 @@ pub use hypertable::options::{OptionKey, TimescaleOptions};
 pub use hypertable::slice_width::{interval_us, width};
 pub use key_values::KeyValues;
 pub use lookup::skip_or;
-pub use maintenance::tables as maintained_tables;
+pub use maintenance::{tables as maintained_tables, vacuum_full};
 pub use rewrite::value_for;
 pub use routine::routines;
 pub use statement::run;

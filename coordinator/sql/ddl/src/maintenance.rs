@@ -1,4 +1,5 @@
-//! VACUUM, ANALYZE, CLUSTER and REINDEX check their tables and their caller. Only REINDEX may have work to do (`constraint::key_rebuild`).
+//! VACUUM, ANALYZE, CLUSTER and REINDEX check their tables and their caller. Only `VACUUM FULL` and REINDEX
+//! (`constraint::key_rebuild`) have work to do.
 
 use crate::Context;
 use crate::caller::Name;
@@ -6,7 +7,11 @@ use crate::errors::no_privilege;
 use crate::lookup::{check_exist, table_with};
 use catalog::CatalogState;
 use catalog::temporary::is_temporary;
-use proto::{Result, TableId};
+use cluster::admin::Deletions;
+use proto::{Result, SqlState, TableId};
+use service::Notice;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use syntax::ast::{MaintenanceStmt, ObjectType, QualifiedName};
 
 /// Returns the tables to lock. Those of other roles are left out, so that nobody else can hold up their owners.
@@ -28,10 +33,56 @@ pub async fn tables(session: &mut dyn Context, statement: &MaintenanceStmt) -> R
         (ObjectType::Database, _) | (_, []) => all.collect(),
         (ObjectType::Schema, [name]) => all.filter(|table| table.schema == name.1).collect(),
         (ObjectType::Index, [name]) => table_with(session, &catalog, name).into_iter().collect(),
-        _ => names.iter().filter_map(|name| catalog.table_by_id(session.find(&catalog, name)?.id())).collect(),
+        _ => {
+            let ids = names.iter().filter_map(|name| Some(session.find(&catalog, name)?.id()));
+            let stored = |id: TableId| match catalog.aggregates().get(&id) {
+                Some(aggregate) => Some(catalog.partials_of(aggregate)),
+                None => catalog.table_by_id(id),
+            };
+            ids.filter_map(stored).collect()
+        }
     };
-    let own = named.into_iter().filter(|table| catalog.acts_as(session.current_user(), &table.owner));
-    Ok(own.map(|table| table.id).collect())
+    let (own, others): (Vec<_>, Vec<_>) =
+        named.into_iter().partition(|table| catalog.acts_as(session.current_user(), &table.owner));
+    for table in others.into_iter().filter(|_| statement.is_full) {
+        let text = format!("permission denied to vacuum \"{}\", skipping it", table.name);
+        session.notice(Notice::warning(SqlState::WARNING, text));
+    }
+    Ok(own.into_iter().map(|table| table.id).collect())
+}
+
+/// Takes the deleted rows and dropped columns of the tables and their partitions out of all files, and warns of those that stay.
+///
+/// # Errors
+/// Those of `Cluster::purge`.
+pub async fn vacuum_full(session: &mut dyn Context, tables: &[TableId]) -> Result<()> {
+    let (cluster, catalog) = (Arc::clone(session.cluster()), session.catalog().await);
+    let tables = tables.iter().flat_map(|id| catalog.tree(*id)).map(|table| table.id).collect::<BTreeSet<_>>();
+    let (tables, mut left) = (Vec::from_iter(tables), Vec::<Deletions>::new());
+    if tables.is_empty() {
+        return Ok(());
+    }
+    // The second pass erases the columns that the first has found.
+    for _ in 0..2 {
+        session.look_anew().await?;
+        let transaction = session.transaction();
+        let until = transaction.lock().await.snapshot().seq();
+        left = cluster.purge(tables.clone(), until).await?;
+        if left.iter().all(|deletions| deletions.columns_count == 0) {
+            break;
+        }
+    }
+    for Deletions { table, holders, .. } in left {
+        let Some(table) = catalog.table_by_id(table) else { continue };
+        let text = format!("some deleted data of \"{}\" is still stored", table.name);
+        let detail = match holders.is_empty() {
+            true => "It is in use by a transaction that is ending, or a disk has no room to rewrite it.".to_owned(),
+            false => format!("It is held by {}.", Vec::from_iter(holders).join(" and by ")),
+        };
+        let hint = "A later purge removes it. seriatim_information.deleted_rows shows what is left.";
+        session.notice(Notice::warning(SqlState::WARNING, text).detail(detail).hint(hint));
+    }
+    Ok(())
 }
 
 fn check_owner(session: &dyn Context, catalog: &CatalogState, kind: ObjectType, name: &Name) -> Result<()> {

@@ -159,12 +159,14 @@ impl Core {
     pub(in crate::store) fn write_compacted(&self, compaction: &Compaction) -> Result<Output<'_>> {
         let Compaction { chunk, layout, plan, deletes, horizon } = compaction;
         let (options, dir, is_window) = (&self.options, self.segments_dir(), plan.kind == Kind::Lengthen);
+        let erased = self.state.lock().chunks.get(chunk).map(|it| it.dropped.erased.clone()).unwrap_or_default();
         let rewrite = Rewrite {
             core: self,
             chunk: *chunk,
             layout,
             deletes: ChunkDeletes::clone(deletes),
             horizon: *horizon,
+            erased,
             until: CommitSeq::MAX,
             segment_bytes: plan.segment_bytes(options),
         };

@@ -1,10 +1,12 @@
-//! The store's own work: its threads, compaction, reordering and vacuum.
+//! The store's own work: its threads, compaction, reordering, vacuum and purges.
 
 pub(super) mod background;
 mod expiry;
 mod install;
 pub(super) mod merge;
 mod plan;
+mod purge;
+mod remains;
 pub(super) mod reorder;
 mod schedule;
 pub(super) mod seal_queue;

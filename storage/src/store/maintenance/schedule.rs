@@ -27,13 +27,13 @@ const LONG_STATEMENT_FACTOR: u32 = 12;
 const PROFILED_MAX: usize = 64;
 
 /// What planning needs of a chunk, taken in one look.
-struct Candidates {
-    layout: ChunkLayout,
+pub(super) struct Candidates {
+    pub(super) layout: ChunkLayout,
     /// Whether the leader has named the layout's order.
     is_order_named: bool,
     /// Those that are local, and listed in the manifest.
-    segments: Vec<Arc<Segment>>,
-    deletes: Arc<ChunkDeletes>,
+    pub(super) segments: Vec<Arc<Segment>>,
+    pub(super) deletes: Arc<ChunkDeletes>,
     delta_since: Duration,
     last_write: Duration,
     horizon: CommitSeq,
@@ -117,7 +117,7 @@ impl Core {
         self.backlog.lock().set(id, bytes.into_values().reduce(|sum, bytes| sum + bytes));
     }
 
-    fn candidates(&self, id: ReplicaId) -> Option<Candidates> {
+    pub(super) fn candidates(&self, id: ReplicaId) -> Option<Candidates> {
         let order = self.indexing.order_of(id);
         let state = self.state.lock();
         let chunk = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none() && !chunk.unmergeable)?;

@@ -138,7 +138,7 @@ impl History {
         let mut groups = Vec::new();
         for run in &self.runs {
             for versions in run.at(&run.positions(rows))? {
-                groups.extend(group_of(&versions?, self.keys.first())?);
+                groups.extend(group_of(&versions?, self.keys.first(), &self.dropped.ignored)?);
             }
         }
         Ok(groups)

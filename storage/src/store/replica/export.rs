@@ -5,7 +5,7 @@
 //! export is complete in itself, and says nothing of tiers.
 
 use super::Head;
-use super::history::{ObjectAccess, Run, Versions, overlaps};
+use super::history::{History, ObjectAccess, Run, Versions, overlaps};
 use super::identity::group_of;
 use crate::error::{Result, StorageError};
 use crate::store::Store;
@@ -14,6 +14,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Schema};
 use bytes::{BufMut, Bytes};
 use proto::failpoint::Bug;
+use proto::purge::Columns;
 use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
 use segment::address::PartDeletes;
 use segment::{OpenSegment, Place, SegmentRecord};
@@ -86,13 +87,15 @@ impl Store {
         }
         let tier_version =
             history.tier_version.filter(|_| access == ObjectAccess::Unopened && after == CommitSeq::ZERO);
-        let begin =
-            Head::Begin(ExportHead { after, until, horizon: history.horizon, layout: history.layout, tier_version });
+        let first_removal = (access != ObjectAccess::Unopened).then(|| first_removal(&history, &seqs));
+        let (horizon, layout, dropped) = (history.horizon, history.layout, history.dropped);
+        let ignored = dropped.ignored.clone();
+        let begin = Head::Begin(ExportHead { after, until, horizon, layout, tier_version, dropped, first_removal });
         let references =
             history.unopened.into_iter().flat_map(move |(record, deletes)| reference(record, &deletes, until));
         let frames = move |run: Run| match table == Some(HINTED_REMOVALS) {
             true => or_error(removal_frames(&run, seqs.clone())),
-            false => or_error(frames_of(&run, seqs.clone(), tier_version.is_some())),
+            false => or_error(frames_of(&run, seqs.clone(), tier_version.is_some(), &ignored)),
         };
         let runs = references.map(Ok).chain(history.runs.into_iter().flat_map(frames));
         let core = Arc::downgrade(&self.core);
@@ -103,6 +106,13 @@ impl Store {
         });
         Ok(Box::new(once(Ok(frame::encode(&begin, &[]))).chain(runs).chain(once(Ok(frame::encode(&Head::End, &[]))))))
     }
+}
+
+/// See `ExportHead::first_removal`. A column counts as removed at the horizon, which its erasure has raised.
+fn first_removal(history: &History, seqs: &Seqs) -> CommitSeq {
+    let rows = history.runs.iter().filter_map(|run| run.deletes().within(seqs.clone()).next().map(|(seq, _)| seq));
+    let has_erased = history.runs.iter().any(|run| history.dropped.erased.iter().any(|id| run.has_column(*id)));
+    rows.chain(has_erased.then_some(history.horizon)).min().unwrap_or(CommitSeq::MAX)
 }
 
 pub(super) fn removals_max() -> usize {
@@ -118,7 +128,7 @@ fn or_error(frames: Result<Frames>) -> Frames {
     frames.unwrap_or_else(|error| Box::new(once(Err(error))))
 }
 
-pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Frames> {
+pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool, ignored: &Columns) -> Result<Frames> {
     if let Run::Segment(_, segment, deletes) = run
         && [segment.record.seq_min, segment.record.seq_max].iter().all(|seq| seqs.contains(&CommitSeq(*seq)))
     {
@@ -133,12 +143,12 @@ pub(super) fn frames_of(run: &Run, seqs: Seqs, keeps_place: bool) -> Result<Fram
     let removed = removed.collect::<HashMap<_, _>>();
     let mut changed = run.added_by(&seqs, &Arc::default())?;
     changed.extend(removed.keys());
-    let batches = run.at(&changed)?;
+    let (batches, ignored) = (run.at(&changed)?, ignored.clone());
     let changes = move |versions: Versions| -> Result<Frames> {
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
         let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
-        if let Some(group) = group_of(&older, None)?.filter(|_| !Bug::RemovalsNotExported.is_on()) {
+        if let Some(group) = group_of(&older, None, &ignored)?.filter(|_| !Bug::RemovalsNotExported.is_on()) {
             let by = older.positions.iter().map(|position| removed[position]).collect();
             frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
         }

@@ -7,6 +7,7 @@ use crate::store::Core;
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type};
+use proto::purge::DroppedColumns;
 use proto::{
     ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, PredicateKind, ReplicaId, Scalar, ScanTally, TxnId, UniqueKey,
 };
@@ -26,6 +27,7 @@ pub(super) struct History {
     pub(super) keys: Vec<UniqueKey>,
     /// Rows removed up to here may be gone for good.
     pub(super) horizon: CommitSeq,
+    pub(super) dropped: DroppedColumns,
     pub(super) runs: Vec<Run>,
     /// The segments that `ObjectAccess::Unopened` has left out of the runs.
     pub(super) unopened: Vec<(SegmentRecord, Arc<PartDeletes>)>,
@@ -93,6 +95,7 @@ impl Core {
             let layout = chunk.map(|chunk| chunk.layout.clone());
             let keys = layout.as_ref().or_else(|| own?.layout()).map(|layout| layout.keys.clone()).unwrap_or_default();
             let (horizon, tier_version) = (state.horizon_of(replica), state.tiers.versions.get(&replica).copied());
+            let dropped = chunk.map(|chunk| chunk.dropped.clone()).unwrap_or_default();
             let (segments, deletes) =
                 chunk.map(|chunk| (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes))).unwrap_or_default();
             drop(state);
@@ -114,7 +117,7 @@ impl Core {
                     opened.iter().map(|open| Run::Segment(replica, Arc::clone(open), deletes_of(&open.record))),
                 );
                 let unopened = unopened.iter().map(|it| (it.record.clone(), deletes_of(&it.record))).collect();
-                return Ok(History { replica, layout, keys, horizon, runs, unopened, tier_version });
+                return Ok(History { replica, layout, keys, horizon, dropped, runs, unopened, tier_version });
             }
             proto::mark!("retry: a segment was replaced while its history was read");
         }
@@ -137,6 +140,13 @@ impl Run {
         match self {
             Run::Segment(_, segment, _) => segment.record.rows as u32,
             Run::Block(block) => block.len(),
+        }
+    }
+
+    pub(super) fn has_column(&self, id: ColumnId) -> bool {
+        match self {
+            Run::Segment(_, segment, _) => segment.field(id).is_some(),
+            Run::Block(block) => block.rows.ids.contains(&id),
         }
     }
 

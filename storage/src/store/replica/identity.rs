@@ -1,5 +1,6 @@
 //! Replica identity: what names a row on every replica. It is a hash of 128 bits over the row's commit and its values. Rows
-//! that are equal in all of it are interchangeable.
+//! that are equal in all of it are interchangeable. The hashes of a group leave out the dropped columns that its bounds name, so they
+//! find their rows whether or not a purge has erased those columns.
 //!
 //! Backups keep identities, so that neither the hash nor these bytes may change. Integers are little-endian.
 //!
@@ -15,6 +16,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::BufMut;
+use proto::purge::Columns;
 use proto::{ColumnId, UniqueKey};
 use segment::SegmentRecord;
 use segment::keys::predicate;
@@ -35,7 +37,7 @@ pub(super) fn may_be_in(bounds: &Bounds, segment: &SegmentRecord, time: Option<C
 }
 
 /// `None` for no rows.
-pub(super) fn group_of(versions: &Versions, key: Option<&UniqueKey>) -> Result<Option<Group>> {
+pub(super) fn group_of(versions: &Versions, key: Option<&UniqueKey>, ignored: &Columns) -> Result<Option<Group>> {
     let Some((first, last)) = versions.seqs.iter().min().zip(versions.seqs.iter().max()) else { return Ok(None) };
     let is_short = |values: &ArrayRef| {
         values
@@ -43,7 +45,7 @@ pub(super) fn group_of(versions: &Versions, key: Option<&UniqueKey>) -> Result<O
             .is_none_or(|texts| texts.iter().flatten().all(|text| text.len() <= TEXT_BYTES_MAX))
     };
     let columns = versions.ids.iter().zip(versions.batch.columns());
-    let columns = columns.filter(|(_, values)| values.null_count() == 0 && is_short(values));
+    let columns = columns.filter(|(id, values)| !ignored.contains(*id) && values.null_count() == 0 && is_short(values));
     let listed_max = |id: &ColumnId, values: &ArrayRef| match values.data_type() {
         ty if !ty.is_temporal() && key.is_some_and(|key| key.columns.contains(id)) => KEYS_MAX,
         DataType::Utf8 => TEXTS_MAX,
@@ -51,11 +53,12 @@ pub(super) fn group_of(versions: &Versions, key: Option<&UniqueKey>) -> Result<O
     };
     let predicates = columns.filter_map(|(id, values)| predicate(*id, values, listed_max(id, values)));
     let predicates = predicates.take(PREDICATES_MAX).collect();
-    Ok(Some(Group { bounds: Bounds { seqs: *first..=*last, predicates }, rows: identities(versions)? }))
+    let bounds = Bounds { seqs: *first..=*last, predicates, ignored: ignored.clone() };
+    Ok(Some(Group { bounds, rows: identities(versions, ignored)? }))
 }
 
-pub(super) fn identities(versions: &Versions) -> Result<Vec<Identity>> {
-    let columns = versions.ids.iter().zip(versions.batch.columns());
+pub(super) fn identities(versions: &Versions, ignored: &Columns) -> Result<Vec<Identity>> {
+    let columns = versions.ids.iter().zip(versions.batch.columns()).filter(|(id, _)| !ignored.contains(*id));
     let columns = columns.map(|(id, values)| Ok((*id, values.logical_nulls(), writer(values)?)));
     let mut columns = columns.collect::<Result<Vec<_>>>()?;
     columns.sort_by_key(|(id, ..)| *id);
@@ -151,6 +154,6 @@ mod tests {
             &[4, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255],
             &[5, 0, 0, 0, 2, 0, 0, 0, 0, 1, 3, 0],
         ];
-        assert_eq!(identities(&versions).unwrap(), [xxh3_128(&bytes.concat())]);
+        assert_eq!(identities(&versions, &Columns::new()).unwrap(), [xxh3_128(&bytes.concat())]);
     }
 }

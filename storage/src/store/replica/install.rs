@@ -235,7 +235,10 @@ impl Import {
         }
         let mut found = history.find(&groups).inspect_err(|error| self.core.note_damage(self.id, error))?;
         for (row, seq) in groups.iter().flat_map(|group| &group.rows).zip(&by) {
-            let Some((part, position)) = found.get_mut(row).and_then(Vec::pop) else {
+            // A row has two identities here if only some of the groups ignore a dropped column.
+            let is_left = |(part, at): &(Part, u32)| self.deletes.get(part).is_none_or(|it| !it.all().contains(*at));
+            let address = found.get_mut(row).and_then(|equal| std::iter::from_fn(|| equal.pop()).find(is_left));
+            let Some((part, position)) = address else {
                 if !self.is_whole() {
                     proto::mark!("recovery: a replica needs a whole copy");
                     tracing::error!(replica = %self.id, "a replica lacks a row that another has removed; it needs a whole copy");
@@ -257,14 +260,18 @@ impl Import {
             }
             (Listing::Beside, None) => (Lsn(0), self.segments.clone(), None),
         };
-        let ExportHead { layout, horizon, until: caught_up, .. } = self.head.clone();
-        Some(ChunkRecord { layout: layout?, sealed_before, segments, deletes, horizon, caught_up })
+        let ExportHead { layout, mut horizon, until: caught_up, mut dropped, .. } = self.head.clone();
+        if let Some(listed) = manifest.chunks.get(&self.id) {
+            horizon = horizon.max(listed.horizon);
+            dropped.add(&listed.dropped);
+        }
+        Some(ChunkRecord { layout: layout?, sealed_before, segments, deletes, horizon, caught_up, dropped })
     }
 
     /// Lets readers see what the manifest lists now. It no longer lists the `former` files.
     pub(super) fn show(&mut self, state: &mut State, listing: Listing, record: ChunkRecord, former: Vec<PathBuf>) {
         let (core, id) = (Arc::clone(&self.core), self.id);
-        let ChunkRecord { layout, sealed_before, horizon, caught_up, .. } = record;
+        let ChunkRecord { layout, sealed_before, horizon, caught_up, dropped, .. } = record;
         self.unlisted = former;
         self.unlisted.extend(self.spilled.take().map(|spilled| spilled.path));
         let added = std::mem::take(&mut self.segments).into_iter().map(|record| core.places.segment(id, record));
@@ -272,6 +279,8 @@ impl Import {
             let chunk = state.chunks.get_mut(&id).expect("a chunk leaves only with the manifest locked");
             chunk.segments = Arc::new(chunk.segments.iter().cloned().chain(added).collect());
             (chunk.horizon, chunk.caught_up) = (chunk.horizon.max(horizon), caught_up);
+            chunk.dropped = dropped;
+            chunk.absent_columns.clear();
             return;
         };
         let mut chunk = Chunk {
@@ -281,6 +290,7 @@ impl Import {
             sealed_before,
             horizon,
             caught_up,
+            dropped,
             ..Chunk::new(layout)
         };
         if let Some(former) = state.chunks.remove(&id) {

@@ -58,9 +58,8 @@ impl Core {
             let hidden = run.deletes().hidden(snapshot);
             for versions in run.matching(&[])? {
                 self.check()?;
-                for row in
-                    identities(&versions?.filtered(|seq, position| seq <= snapshot && !hidden.contains(position))?)?
-                {
+                let shown = versions?.filtered(|seq, position| seq <= snapshot && !hidden.contains(position))?;
+                for row in identities(&shown, &history.dropped.ignored)? {
                     digest = Digest { rows: digest.rows + 1, hash: digest.hash.wrapping_add(row as u64) };
                 }
             }

@@ -9,10 +9,11 @@ use crate::delta::KeyLookup;
 use crate::error::Result;
 use crate::store::Core;
 use crate::store::key_index::{Entry, KeyIndex};
+use proto::purge::Columns;
 use proto::{ChunkWrite, CommitSeq, TxnId};
 use roaring::RoaringBitmap;
 use segment::address::Part;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use wal::replication::identity::{Group, Identity};
@@ -37,7 +38,10 @@ impl Core {
     pub(super) fn find_claimed(&self, txn: TxnId, write: &ChunkWrite, groups: &[Group]) -> Result<Found> {
         let indexes = self.state.lock().txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes)).unwrap_or_default();
         let mut indexes = indexes.lock();
-        let index: &mut KeyIndex = indexes.entry((write.chunk, Vec::new(), Vec::new())).or_default();
+        // The groups of one write were made together, so they ignore the same columns.
+        let ignored = groups.first().map(|group| group.bounds.ignored.clone()).unwrap_or_default();
+        let index_key = (write.chunk, ignored.iter().copied().collect(), Vec::new());
+        let index: &mut KeyIndex = indexes.entry(index_key).or_default();
         let mut candidates = HashMap::<u64, RoaringBitmap>::new();
         if !index.covered.is_empty() {
             let rows = groups.iter().flat_map(|group| &group.rows);
@@ -64,7 +68,7 @@ impl Core {
             } else if index.note_read(self, &segment.record, search.within_bounds(run)?) {
                 let entries = run.matching(&[])?.map(|versions| -> Result<Vec<Entry>> {
                     let versions = versions?;
-                    let rows = identities(&versions)?.into_iter().zip(versions.positions);
+                    let rows = identities(&versions, &ignored)?.into_iter().zip(versions.positions);
                     Ok(rows.map(|(row, position)| (row as u64, number, position)).collect())
                 });
                 index.cover(self, number, entries)?;
@@ -78,6 +82,8 @@ struct Search<'a> {
     groups: &'a [Group],
     /// One for each group.
     keys: Vec<Option<KeyLookup>>,
+    /// The columns that the groups leave out of their hashes. They differ only if a purge has begun between two groups.
+    ignored: BTreeSet<&'a Columns>,
     found: Found,
 }
 
@@ -85,7 +91,7 @@ impl<'a> Search<'a> {
     fn new(history: &History, groups: &'a [Group]) -> Search<'a> {
         let keys = groups.iter().map(|group| KeyLookup::of(&history.keys, &group.bounds.predicates)).collect();
         let found = groups.iter().flat_map(|group| &group.rows).map(|row| (*row, Vec::new())).collect();
-        Search { groups, keys, found }
+        Search { groups, keys, ignored: groups.iter().map(|group| &group.bounds.ignored).collect(), found }
     }
 
     /// Goes group by group, until reading the rest of the run once is cheaper. Returns how many rows it has read in vain.
@@ -122,10 +128,12 @@ impl<'a> Search<'a> {
             let versions =
                 versions.filtered(|seq, row| seqs.contains(&seq) && !removed.contains(row) && !hashed.contains(row))?;
             hashed.extend(versions.positions.iter().copied());
-            for (row, position) in identities(&versions)?.iter().zip(&versions.positions) {
-                if let Some(addresses) = self.found.get_mut(row) {
-                    addresses.push(run.address(*position));
-                    missed -= 1;
+            for ignored in &self.ignored {
+                for (row, position) in identities(&versions, ignored)?.iter().zip(&versions.positions) {
+                    if let Some(addresses) = self.found.get_mut(row) {
+                        addresses.push(run.address(*position));
+                        missed = missed.saturating_sub(1);
+                    }
                 }
             }
         }
@@ -133,7 +141,10 @@ impl<'a> Search<'a> {
     }
 
     fn finish(mut self) -> Found {
-        self.found.values_mut().for_each(|addresses| addresses.sort_unstable());
+        for addresses in self.found.values_mut() {
+            addresses.sort_unstable();
+            addresses.dedup();
+        }
         self.found
     }
 }

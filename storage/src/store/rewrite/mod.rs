@@ -18,6 +18,7 @@ pub(super) use source::{SortedRun, Source};
 
 use super::{Core, StoreOptions};
 use crate::manifest::deletes::ChunkDeletes;
+use proto::purge::Columns;
 use proto::{ChunkLayout, CommitSeq, ReplicaId};
 use segment::PAGE_ROWS;
 use std::path::Path;
@@ -35,6 +36,8 @@ pub(super) struct Rewrite<'a> {
     pub(super) deletes: ChunkDeletes,
     /// Rows that were removed up to here are left out.
     pub(super) horizon: CommitSeq,
+    /// So are these columns.
+    pub(super) erased: Columns,
     /// Later commits are left out, both their rows and their removals.
     pub(super) until: CommitSeq,
     /// The usual size of a new segment, in memory.

@@ -100,10 +100,16 @@ impl Rewrite<'_> {
         Ok(runs)
     }
 
+    /// The source's columns that are not left out.
     pub(in crate::store) fn shape(&self, source: &Source) -> Result<Shape> {
-        let Source::Block(_, block) = source else { return Ok(self.open(source)?.shape()) };
+        let Source::Block(_, block) = source else { return Ok(self.kept(self.open(source)?.shape())) };
         let types = block.rows.schema.fields().iter().map(|field| field.data_type().clone());
-        Ok(block.rows.ids.iter().copied().zip(types).collect())
+        Ok(self.kept(block.rows.ids.iter().copied().zip(types).collect()))
+    }
+
+    fn kept(&self, mut shape: Shape) -> Shape {
+        shape.retain(|(id, _)| !self.erased.contains(id));
+        shape
     }
 
     fn open(&self, source: &Source) -> Result<Arc<OpenSegment>> {
@@ -128,10 +134,11 @@ impl Rewrite<'_> {
         if let Source::Block(part, block) = source {
             let mut kept = block.added_by(&(CommitSeq::ZERO..=self.until));
             gone(*part).iter().for_each(|gone| kept -= gone.as_ref());
-            return Ok(of_block(*part, DeltaBlock::clone(block), &kept, batch_rows, row_bytes));
+            let columns = (0..block.rows.ids.len()).filter(|at| !self.erased.contains(&block.rows.ids[*at])).collect();
+            return Ok(of_block(*part, DeltaBlock::clone(block), &kept, columns, batch_rows, row_bytes));
         }
         let (segment, tally) = (self.open(source)?, Arc::<ScanTally>::default());
-        assert!(segment.shape() == *shape, "only rows with the same columns share a segment");
+        assert!(self.kept(segment.shape()) == *shape, "only rows with the same columns share a segment");
         let mut selection = selected(&segment, &[], &tally)?;
         if selection.rows_count() as u64 != rows_count {
             return Err(StorageError::damaged(segment.path(), 0, "its number of rows differs from the manifest's"));
@@ -178,12 +185,20 @@ impl Batch {
     }
 }
 
-fn of_block(part: Part, block: DeltaBlock, kept: &RoaringBitmap, batch_rows: usize, row_bytes: usize) -> Batches {
+fn of_block(
+    part: Part,
+    block: DeltaBlock,
+    kept: &RoaringBitmap,
+    columns: Vec<usize>,
+    batch_rows: usize,
+    row_bytes: usize,
+) -> Batches {
     let kept = kept.iter().collect::<Vec<_>>();
     Box::new((0..kept.len()).step_by(batch_rows).map(move |start| {
         let positions = &kept[start..kept.len().min(start + batch_rows)];
         let seqs = Int64Array::from_iter_values(positions.iter().map(|row| block.write_at(*row).1.seq.0 as i64));
-        Ok(Batch::new(part, block.rows.taken(positions), seqs, UInt32Array::from(positions.to_vec()), row_bytes))
+        let rows = block.rows.taken(positions).project(&columns)?;
+        Ok(Batch::new(part, rows, seqs, UInt32Array::from(positions.to_vec()), row_bytes))
     }))
 }
 

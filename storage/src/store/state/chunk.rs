@@ -5,6 +5,7 @@ use crate::error::{Result, StorageError};
 use crate::manifest::deletes::{ChunkDeletes, DeletesRecord};
 use crate::redo::Removal;
 use crate::store::private_segment::Adopted;
+use proto::purge::{Columns, DroppedColumns};
 use proto::{ChunkLayout, CommitSeq, QueryId};
 use roaring::RoaringBitmap;
 use segment::Segment;
@@ -60,6 +61,9 @@ pub(in crate::store) struct Chunk {
     pub(in crate::store) horizon: CommitSeq,
     /// Up to which commit it last took rows from another replica.
     pub(in crate::store) caught_up: CommitSeq,
+    pub(in crate::store) dropped: DroppedColumns,
+    /// Dropped columns that a survey has found in none of its rows, so that the next one need not open its segments.
+    pub(in crate::store) absent_columns: Columns,
     /// A segment cannot be read.
     pub(in crate::store) unmergeable: bool,
     /// Since when a compaction is due, and gives way to those who remove rows or hold their addresses.
@@ -114,6 +118,8 @@ impl Chunk {
             ctid_readers: VecDeque::new(),
             horizon: CommitSeq::ZERO,
             caught_up: CommitSeq::ZERO,
+            dropped: DroppedColumns::default(),
+            absent_columns: Columns::new(),
             unmergeable: false,
             compaction_held_since: None,
             compaction_paused_until: Duration::ZERO,

@@ -2,6 +2,7 @@
 
 mod chunk;
 mod chunk_map;
+mod logged_removals;
 mod tiers;
 mod txn;
 mod txn_map;
@@ -38,6 +39,7 @@ pub(super) struct State {
     /// From where on each chunk needs the log, and the chunks whose horizon the manifest may lack. `log_needed` updates both.
     pub(super) log_starts: Ranking<Lsn>,
     pub(super) unlisted_horizons: BTreeSet<ReplicaId>,
+    pub(super) logged_removals: logged_removals::LoggedRemovals,
     pub(super) dropped: ChunkSet,
     pub(super) txns: TxnMap,
     pub(super) ended: Ended,

@@ -11,6 +11,7 @@ mod last_rows;
 mod merging;
 mod model;
 mod pressure;
+mod purging;
 mod reading;
 mod recent;
 mod removing;

@@ -5,7 +5,7 @@ use proto::UniqueKey;
 use proto::upsert::{ColumnRule, Overwrite};
 
 /// A new value replaces the stored one unless it is NULL, and the stored number stays.
-fn upsert(store: &Store, number: u64, snapshot: u64, rows: &[Row]) -> Result<()> {
+pub(super) fn upsert(store: &Store, number: u64, snapshot: u64, rows: &[Row]) -> Result<()> {
     let rules = vec![ColumnRule::New, ColumnRule::New, ColumnRule::NewUnlessNull, ColumnRule::Stored];
     let mut write = ChunkWrite { kind: WriteKind::Upsert, ..write(1, rows) };
     write.layout.keys = vec![UniqueKey { name: "readings_pkey".to_owned(), columns: vec![HOST, TIME] }];

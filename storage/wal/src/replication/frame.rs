@@ -10,6 +10,7 @@
 
 use crate::error::{Result, StorageError};
 use bytes::{Buf, Bytes};
+use proto::purge::DroppedColumns;
 use proto::{ChunkLayout, ColumnId, CommitSeq};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,11 @@ pub struct ExportHead {
     /// The version of the last goal that has moved the chunk between tiers. Only a whole copy for another replica has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier_version: Option<CommitSeq>,
+    #[serde(default, skip_serializing_if = "DroppedColumns::is_empty")]
+    pub dropped: DroppedColumns,
+    /// A purge up to an earlier commit finds nothing in the export. It is `CommitSeq::MAX` if none does, and `None` if that is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_removal: Option<CommitSeq>,
 }
 
 impl ExportHead {

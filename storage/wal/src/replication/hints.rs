@@ -70,7 +70,7 @@ impl HintReplay {
     /// Both exports were asked for with `after` and `until`. The layout is that of the replica's table.
     pub fn new(after: CommitSeq, until: CommitSeq, layout: ChunkLayout) -> HintReplay {
         assert!(after > CommitSeq::ZERO, "an export from the beginning would replace the replica's older rows");
-        let head = ExportHead { after, until, horizon: CommitSeq::ZERO, layout: Some(layout), tier_version: None };
+        let head = ExportHead { after, until, layout: Some(layout), ..ExportHead::default() };
         HintReplay { head, begun_count: 0, ended_count: 0 }
     }
 

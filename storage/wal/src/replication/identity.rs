@@ -8,6 +8,7 @@
 
 use crate::error::{Result, StorageError};
 use bytes::{Buf, BufMut, Bytes};
+use proto::purge::Columns;
 use proto::{ColumnPredicate, CommitSeq};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
@@ -26,6 +27,9 @@ pub struct Group {
 pub struct Bounds {
     pub seqs: RangeInclusive<CommitSeq>,
     pub predicates: Vec<ColumnPredicate>,
+    /// The dropped columns that the hashes leave out.
+    #[serde(default, skip_serializing_if = "Columns::is_empty")]
+    pub ignored: Columns,
 }
 
 pub fn encode(groups: &[Group]) -> Bytes {

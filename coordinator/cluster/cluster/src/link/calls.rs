@@ -189,6 +189,11 @@ impl NodeChunks for Link {
             .await
     }
 
+    async fn purge(&self, step: proto::purge::PurgeStep) -> Result<proto::purge::PurgeAnswer> {
+        // It waits for compactions and for the bucket, which says nothing about the node.
+        self.call(IMPORT_TIMEOUT, Reaction::Retry, |node| async move { node.purge(step).await }).await
+    }
+
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.ask(|node| async move { node.drop_chunks(chunks).await }).await
     }

@@ -458,6 +458,10 @@ impl NodeChunks for FakeNode {
         Ok(())
     }
 
+    async fn purge(&self, _: proto::purge::PurgeStep) -> Result<proto::purge::PurgeAnswer> {
+        Err(not_modelled())
+    }
+
     async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.state.lock().disk.dropped.extend(chunks);
         Ok(())

@@ -13,6 +13,7 @@ use arrow::array::UInt32Array;
 use catalog::CatalogState;
 use definitions::TableDef;
 use parking_lot::Mutex;
+use proto::purge::Columns;
 use proto::{ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
@@ -56,6 +57,8 @@ struct Moved {
     layout: ChunkLayout,
     has_key: bool,
     identities: HashMap<u128, SubTxn>,
+    /// The dropped columns that they leave out. Identities from after the start of a purge cannot be compared with earlier ones.
+    ignored: Columns,
     /// Otherwise all were in memory and not watched, so only a later run can meet them, and only in a segment.
     may_be_watched: bool,
     /// There were too many to keep.
@@ -94,13 +97,13 @@ impl Watch {
             let Some(moved) = moved else { return Ok(None) };
             (moved.node.clone(), Addresses::one(address).writes(&moved.layout, WriteKind::Lock)?)
         };
-        let own = self.identities(&node, writes).await?;
+        let (own, ignored) = self.identities(&node, writes).await?;
         let state = self.state.lock();
         let moved = &state.moved[&address.0];
         match own.iter().find_map(|identity| moved.identities.get(identity).copied()) {
             // Without a key, the row that was removed may be a duplicate of this one.
             Some(sub) if moved.has_key => Ok(Some(sub)),
-            None if !moved.is_incomplete => Ok(None),
+            None if !moved.is_incomplete && moved.ignored == ignored => Ok(None),
             _ => Err(unrecognized()),
         }
     }
@@ -156,12 +159,15 @@ impl Watch {
         self.parts.get(&replica).map_or(!self.parts.is_empty(), |parts| part > 0 && !parts.contains(&part))
     }
 
-    async fn identities(&self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<Vec<u128>> {
-        let mut all = Vec::new();
+    async fn identities(&self, node: &NodeName, writes: Vec<ChunkWrite>) -> Result<(Vec<u128>, Columns)> {
+        let (mut all, mut ignored) = (Vec::new(), Columns::new());
         for body in self.cluster.nodes.link(node)?.identify(self.txn, writes).await? {
-            all.extend(wal::replication::identity::decode(&body)?.into_iter().flat_map(|group| group.rows));
+            for group in wal::replication::identity::decode(&body)? {
+                all.extend(group.rows);
+                ignored.extend(group.bounds.ignored);
+            }
         }
-        Ok(all)
+        Ok((all, ignored))
     }
 }
 
@@ -251,7 +257,7 @@ impl Transaction {
                 let Some((chunk, read_at)) = read.get(&write.chunk) else { continue };
                 let watched = chunk.replicas.iter().find(|replica| watch.parts.contains_key(&i64::from(replica.id.0)));
                 let Some(replica) = watched.or(chunk.replica(write.chunk).filter(|_| watches_table)) else { continue };
-                let identities = watch.identities(read_at, vec![write]).await?;
+                let (identities, ignored) = watch.identities(read_at, vec![write]).await?;
                 let mut state = watch.state.lock();
                 let kept_count = state.moved.values().map(|moved| moved.identities.len()).sum::<usize>();
                 let fits = kept_count + identities.len() <= state.changed_in.len() + SPARE_IDENTITIES_MAX;
@@ -260,11 +266,12 @@ impl Transaction {
                     layout: table.layout(),
                     has_key: table.primary_key().is_some(),
                     identities: HashMap::new(),
+                    ignored: ignored.clone(),
                     may_be_watched: false,
                     is_incomplete: false,
                 });
                 moved.may_be_watched |= may_be_watched;
-                moved.is_incomplete |= !fits;
+                moved.is_incomplete |= !fits || moved.ignored != ignored;
                 for identity in identities.into_iter().filter(|_| fits) {
                     moved.identities.entry(identity).or_insert(self.staging.sub());
                 }

@@ -57,6 +57,7 @@ impl Sequencer {
         sequencer.watch_disks();
         sequencer.keep_replicas();
         sequencer.keep_markers();
+        sequencer.keep_purging();
         sequencer.keep_change_maps();
         sequencer.repeat(sequencer.options.horizon_interval, |sequencer| async move {
             // A log that has ended is noticed by `watch`.

@@ -9,7 +9,8 @@
 //! 4. `decisions` that could not be told are owed, and are told by `handshake/`, the one way by which a node becomes
 //!    available. It also sweeps the transactions that are over by the `census`.
 //! 5. In the background, `nodes/` watches the data nodes, and `replicas/` makes, moves and mends the copies of chunks. `past`
-//!    decides which earlier snapshots stay readable, and `tier/` moves old chunks to a slower place.
+//!    decides which earlier snapshots stay readable, `purge/` takes all older ones out of the files, and `tier/` moves old chunks
+//!    to a slower place.
 //! 6. Replication `slots` keep a part of that past for their clients, which name commits by their `positions`.
 //!
 //! `commit::core` and `handshake::core` decide what comes next without I/O. `golden/` has their scripts, and `lease`
@@ -39,6 +40,7 @@ pub mod log;
 mod nodes;
 mod past;
 mod positions;
+mod purge;
 mod replicas;
 mod sequence_cache;
 mod shared;

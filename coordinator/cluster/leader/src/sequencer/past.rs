@@ -16,8 +16,11 @@ impl Sequencer {
             let (_, usage) = self.nodes.link(&node.name).ok().filter(|link| link.is_up())?.report()?;
             Some((node.name.clone(), usage))
         });
+        let vacuumed = self.purging.recorded.lock().vacuumed.clone();
         let (disks, mut history) = (disks.collect::<Vec<_>>(), self.history.lock());
-        history.note_forgotten(disks.iter().flat_map(|(_, usage)| usage.forgotten.clone()));
+        // What `VACUUM FULL` has given up is no shortage.
+        let forgotten = disks.iter().flat_map(|(_, usage)| usage.forgotten.clone());
+        history.note_forgotten(forgotten.filter(|(table, until)| vacuumed.get(table).is_none_or(|seq| seq < until)));
         history.follow_disks(disks.into_iter());
         drop(history);
         let (horizon, held) = {

@@ -6,8 +6,8 @@ use crate::sequencer::log::{DecisionLog, Machine};
 use crate::sequencer::positions;
 use crate::sequencer::sequence_cache::SequenceCache;
 use crate::sequencer::state::{
-    CatalogLog, ChangeMaps, Changes, History, Inventory, Leases, Mailboxes, NewChunks, Owed, Replication, SlotOwners,
-    Tiering, WriteShares,
+    CatalogLog, ChangeMaps, Changes, History, Inventory, Leases, Mailboxes, NewChunks, Owed, Purging, Replication,
+    SlotOwners, Tiering, WriteShares,
 };
 use catalog::CatalogState;
 use cluster::clocks::Clocks;
@@ -60,6 +60,7 @@ pub struct Sequencer {
     pub(crate) reserved_positions: AtomicU64,
     pub(crate) replication: Replication,
     pub(crate) tiering: Tiering,
+    pub(crate) purging: Purging,
     inventory: Mutex<Inventory>,
     pub(crate) ids: Ids,
     /// Names in the middle of `add_node`.
@@ -127,6 +128,7 @@ impl Sequencer {
             reserved_positions: AtomicU64::new(0),
             replication: Replication { began: mirror.clock.elapsed(), ..Replication::default() },
             tiering: Tiering::default(),
+            purging: Purging::new(machine.purges.clone()),
             inventory: Mutex::new(Inventory::new(&catalog, BTreeSet::new())),
             ids: Ids::new(&machine, &new_chunks),
             new_chunks,

@@ -181,10 +181,16 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         Statement::Backup(backup) => Box::pin(backup::run(session, backup)).await,
         Statement::Channel(channel) => notifications::run(txn, client, channel),
         Statement::Maintenance(maintenance) => {
+            if maintenance.is_full {
+                session.txn.caller().check_no_block("VACUUM")?;
+            }
             let tables = ddl::maintained_tables(session, maintenance).await?;
             lock_table::for_maintenance(&mut session.txn, &tables, maintenance.skip_locked).await?;
             if maintenance.tag == "REINDEX" {
                 Box::pin(ddl::reindex(session, &tables)).await?;
+            }
+            if maintenance.is_full {
+                Box::pin(ddl::vacuum_full(session, &tables)).await?;
             }
             done(maintenance.tag)
         }

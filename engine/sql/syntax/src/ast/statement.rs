@@ -236,6 +236,7 @@ pub struct MaintenanceStmt {
     pub kind: ObjectType,
     pub objects: Vec<QualifiedName>,
     pub skip_locked: bool,
+    pub is_full: bool,
 }
 
 /// Transactions in the past, and what `seriatim backup` and `seriatim restore` send.

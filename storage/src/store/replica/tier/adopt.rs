@@ -70,7 +70,7 @@ impl Core {
         (import.segments, import.deletes) = (rewritten.segments.clone(), rewritten.deletes.clone());
         import.head.layout = history.layout.or(import.head.layout.take());
         for run in &history.runs {
-            for frame in frames_of(run, seqs.clone(), false)? {
+            for frame in frames_of(run, seqs.clone(), false, &history.dropped.ignored)? {
                 import.push(&frame.inspect_err(|error| self.note_damage(id, error))?)?;
             }
         }

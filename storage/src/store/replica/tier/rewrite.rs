@@ -49,12 +49,14 @@ impl Core {
             horizon,
             layout: history.layout.clone(),
             tier_version: Some(version),
+            dropped: history.dropped.clone(),
+            first_removal: None,
         };
         let mut output = Import::new(self, id, head);
         let Some(layout) = &history.layout else { return Ok(output) };
         let segment_bytes = self.options.tier_segment_bytes.min(self.options.segment_bytes_max / 2);
-        let deletes = Default::default();
-        let rewrite = Rewrite { core: self, chunk: id, layout, deletes, horizon, until, segment_bytes };
+        let (deletes, erased) = (Default::default(), history.dropped.erased.clone());
+        let rewrite = Rewrite { core: self, chunk: id, layout, deletes, horizon, erased, until, segment_bytes };
         let written = Tiering { rewrite, output: &mut output, dir, deliver }.write(history.runs);
         written.inspect_err(|error| self.note_damage(id, error))?;
         Ok(output)

@@ -1,7 +1,9 @@
 //! The events that lives count.
 
 /// All that must have happened in a run, or it says nothing about it.
-pub(super) const SEEN: [&str; 52] = [
+pub(super) const SEEN: [&str; 54] = [
+    "complete purge",
+    "power cut within a purge",
     "spill of rows",
     "seal under pressure",
     "delete of rows that have moved",

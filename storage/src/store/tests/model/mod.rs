@@ -1,5 +1,5 @@
 //! Random lives of a store against a naive twin: inserts, updates, upserts, deletes, savepoints and ways back, votes, commits,
-//! aborts, spills, seals, merges, changes of order, drops, clean restarts, kills, and power cuts between and within all of these.
+//! aborts, spills, seals, merges, changes of order, purges, drops, clean restarts, kills, and power cuts between and within all of these.
 //! Every other life also moves its chunks between tiers. Every life counts what it did.
 //!
 //! `SERIATIM_SEED` replays one life, `SERIATIM_ROUNDS` makes more of them.
@@ -8,6 +8,7 @@ mod best_first;
 mod derived;
 mod events;
 mod interruption;
+mod purge;
 mod ranges;
 mod survey;
 mod tiers;
@@ -106,6 +107,7 @@ impl Life {
                 12 => self.abort(),
                 13..=15 => self.seal(),
                 16 if self.dice.below(4) == 0 => self.drop_chunk(),
+                16 => self.purge(),
                 17 => self.restart(),
                 18 => self.cut_power_within(),
                 19 => self.spill(),

@@ -73,6 +73,8 @@ impl Sequencer {
             AdminRequest::Positions => answer(self.secure_positions().await.map(|()| &self.positions)),
             AdminRequest::Tier => answer(self.located_tier()),
             AdminRequest::ClaimTier => answer(self.claim_tier().await),
+            AdminRequest::Deletions(tables) => answer(Ok(self.deletions(&tables).await)),
+            AdminRequest::Purge { tables, until } => answer(self.purge_tables(&tables, until).await),
             AdminRequest::Slot(request) => self.serve_slot(lease, ended, request).await,
         }
     }

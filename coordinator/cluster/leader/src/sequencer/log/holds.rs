@@ -43,6 +43,16 @@ impl Holds {
         self.0.values().filter_map(|hold| hold.snapshot).min()
     }
 
+    /// The holds that keep what this commit has deleted, as people read them.
+    pub(crate) fn before(&self, commit: CommitSeq) -> Vec<String> {
+        let older = self.0.iter().filter(|(_, hold)| hold.snapshot.is_some_and(|held| held < commit));
+        let named = |(name, hold): (&String, &Hold)| match hold.slot {
+            Some(_) => format!("replication slot {name}"),
+            None => name.clone(),
+        };
+        older.map(named).collect()
+    }
+
     /// Whether the hold keeps this snapshot.
     pub(crate) fn covers(&self, name: &str, snapshot: CommitSeq) -> bool {
         self.0.get(name).and_then(|hold| hold.snapshot).is_some_and(|held| held <= snapshot)

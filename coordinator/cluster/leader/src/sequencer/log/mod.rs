@@ -1,7 +1,8 @@
 //! The two-phase log. Each `record` is a decision, and together they make the state that every voter has, with the `repeats`,
-//! the `recorded_history` and the `holds`. `raft_log` makes them durable.
+//! the `recorded_history`, the `holds` and the `purges`. `raft_log` makes them durable.
 
 mod holds;
+mod purges;
 mod raft_log;
 mod record;
 mod recorded_history;
@@ -10,6 +11,8 @@ mod repeats;
 mod tests;
 
 pub use holds::Holds;
+pub use purges::Purges;
+pub(crate) use purges::Round;
 pub use raft_log::{DecisionLog, Position, RaftLog, verify};
 pub(crate) use record::NextIds;
 pub use record::{Decision, Logged, Machine, Record};

@@ -34,6 +34,7 @@ impl Sequencer {
         // A restore does not fill the replicas of a chunk at the same moment.
         let Some(chunk) = catalog.chunk(chunk).filter(|_| !catalog.is_restoring()) else { return Verified::default() };
         let replicas = chunk.in_sync().cloned().collect::<Vec<_>>();
+        let ignored = self.purging.ignored_in(chunk.id);
         let digests = replicas.into_iter().map(|replica| async move {
             let digest = async { self.nodes.link(&replica.node)?.digest(replica.id, seq, access).await }.await;
             (replica.node, digest)
@@ -42,7 +43,10 @@ impl Sequencer {
         // While a chunk moves, its replicas leave out the rows of different sets.
         let has_rested =
             !chunk.is_moving() && self.catalog().chunk_by_id(chunk.id).is_some_and(|now| now.tier == chunk.tier);
-        if access == SetAccess::Refer && !has_rested {
+        // While a purge begins, they leave out different columns.
+        let have_same_columns =
+            ignored == self.purging.ignored_in(chunk.id) && ignored.is_none_or(|ignored| ignored.since.is_some());
+        if (access == SetAccess::Refer && !has_rested) || !have_same_columns {
             return Verified { digests, differ: false };
         }
         let read = digests.iter().filter_map(|(_, digest)| digest.as_ref().ok()).collect::<Vec<_>>();

@@ -1,5 +1,6 @@
 //! TimescaleDB's views, in their 2.13 shape with later columns at the end and, where the tutorial asks for it, in that of the 2.0 betas.
 
+mod deletions;
 mod tiers;
 
 use super::Maker;
@@ -48,6 +49,7 @@ pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
         ("seriatim_information", "servers") => servers,
         ("seriatim_information", "slow_queries") => slow_queries,
         ("seriatim_information", "transactions") => transactions,
+        ("seriatim_information", "deleted_rows") => deletions::deleted_rows,
         ("seriatim_information", "tiered_files") => tiers::files,
         ("seriatim_information", "tiered_columns") => tiers::columns,
         ("seriatim_information", "cron_job") => super::cron::jobs,

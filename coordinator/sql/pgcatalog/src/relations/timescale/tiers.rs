@@ -102,7 +102,7 @@ pub(super) fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 /// Files have no privileges or policies, so only a table's owner is told where they are.
-fn own_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+pub(super) fn own_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
     let (mut tables, user) = (tables_and_aggregates(&fill.selection, catalog), catalog.current_user());
     tables.retain(|table| catalog.state().is_some_and(|state| state.acts_as(&user, &table.owner)));
     tables

@@ -5,15 +5,18 @@ use crate::parser::Parser;
 use proto::{ChunkId, CommitSeq, Result, TableId};
 
 impl Parser<'_> {
-    /// `None` if no such statement begins here. These have nothing to do, so only what decides their locks is kept.
+    /// `None` if no such statement begins here. Of their options, only `FULL` and what decides their locks is kept.
     pub(super) fn maintenance(&mut self) -> Result<Option<MaintenanceStmt>> {
         use ObjectType::{Database, Index, Schema, Table};
         let tag = ["CHECKPOINT", "VACUUM", "ANALYZE", "REINDEX", "CLUSTER"].into_iter().find(|tag| self.eat(tag));
         let Some(tag) = tag.or_else(|| self.eat("ANALYSE").then_some("ANALYZE")) else { return Ok(None) };
         let start = self.next;
         self.skip_parentheses()?;
-        let mut pairs = self.tokens[start..self.next].windows(2);
-        let skip_locked = pairs.any(|pair| pair[0].is("SKIP_LOCKED") && !pair[1].is_any(&["FALSE", "OFF", "0"]));
+        let [skip_locked, has_full] = ["SKIP_LOCKED", "FULL"].map(|option| {
+            let mut pairs = self.tokens[start..self.next].windows(2);
+            pairs.any(|pair| pair[0].is(option) && !pair[1].is_any(&["FALSE", "OFF", "0"]))
+        });
+        let is_full = (self.eat("FULL") || has_full) && tag == "VACUUM";
         let kinds = [("INDEX", Index), ("SCHEMA", Schema), ("DATABASE", Database), ("SYSTEM", Database)];
         let kind = if tag == "REINDEX" { self.choose(kinds).unwrap_or(Table) } else { Table };
         while self.eat_any(&["FULL", "FREEZE", "VERBOSE", "ANALYZE", "ANALYSE", "TABLE", "CONCURRENTLY"]) {}
@@ -30,7 +33,7 @@ impl Parser<'_> {
             self.ignored(&format!("the rest of this {tag}"));
             self.next = self.tokens.len();
         }
-        Ok(Some(MaintenanceStmt { tag, kind, objects, skip_locked }))
+        Ok(Some(MaintenanceStmt { tag, kind, objects, skip_locked, is_full }))
     }
 
     /// `None` if no such statement begins here.

@@ -7,6 +7,7 @@ mod recent;
 pub use recent::Logged;
 
 use super::holds::Holds;
+use super::purges::Purges;
 use super::recorded_history::RecordedHistory;
 use super::repeats::Repeats;
 use catalog::{CatalogChange, CatalogState, ServerChange, VACANT};
@@ -62,6 +63,8 @@ pub enum Record {
     Holds(Holds),
     /// The commits of this epoch may take so many numbers in the stream of changes.
     ReservePositions { epoch: u64, count: u64 },
+    /// It replaces all that was known about purges.
+    Purges(Purges),
 }
 
 impl Record {
@@ -113,6 +116,8 @@ pub struct Machine {
     pub history: Option<RecordedHistory>,
     #[serde(default, skip_serializing_if = "Holds::is_empty")]
     pub holds: Holds,
+    #[serde(default, skip_serializing_if = "Purges::is_empty")]
+    pub purges: Purges,
     /// Of the last `ReserveIds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_ids: Option<NextIds>,
@@ -140,6 +145,7 @@ impl Machine {
             acknowledged: BTreeMap::new(),
             history: None,
             holds: Holds::default(),
+            purges: Purges::default(),
             reserved_ids: None,
             reserved_positions: BTreeMap::new(),
             recoveries: 0,
@@ -250,6 +256,7 @@ impl Machine {
             Record::Forget { node, until } => self.forget(node, *until),
             Record::ReserveIds(until) => self.reserved_ids = Some(*until),
             Record::Holds(holds) => self.holds.clone_from(holds),
+            Record::Purges(purges) => self.purges.clone_from(purges),
             Record::ReservePositions { epoch, count } => {
                 let reserved = self.reserved_positions.entry(*epoch).or_default();
                 *reserved = (*reserved).max(*count);
