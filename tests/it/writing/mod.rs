@@ -7,6 +7,7 @@ pub mod keyed_writes;
 pub mod locks;
 pub mod messages;
 pub mod pipelines;
+mod purges;
 pub mod ranges;
 pub mod redefinition;
 pub mod serializable;

@@ -23,6 +23,9 @@ pub struct Manifest {
     /// Of every layer. Backups of format 15 and before have none.
     #[serde(default)]
     pub digests: BTreeMap<String, Digest>,
+    /// The `ExportHead::first_removal` of the layers that have one. `None` up to release 0.5.0, where any layer may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_removals: Option<BTreeMap<String, CommitSeq>>,
     /// The chunks that were unavailable. `layers` has all others.
     #[serde(default)]
     pub left_out: BTreeSet<ChunkId>,
@@ -37,13 +40,32 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    pub fn new(catalog: String) -> Manifest {
+        Manifest { catalog, first_removals: Some(BTreeMap::new()), ..Manifest::default() }
+    }
+
+    /// A purge up to an earlier commit finds nothing in the layer.
+    pub fn first_removal(&self, layer: &str) -> CommitSeq {
+        let Some(known) = &self.first_removals else { return CommitSeq::ZERO };
+        known.get(layer).copied().unwrap_or(CommitSeq::MAX)
+    }
+
+    pub fn set_first_removal(&mut self, layer: &str, seq: CommitSeq) {
+        let layers = self.layers.values().flatten();
+        let known = self.first_removals.get_or_insert_with(|| layers.map(|it| (it.clone(), CommitSeq::ZERO)).collect());
+        match seq == CommitSeq::MAX {
+            true => known.remove(layer),
+            false => known.insert(layer.to_owned(), seq),
+        };
+    }
+
     pub fn decoded(&self) -> anyhow::Result<CatalogBackup> {
         Ok(CatalogBackup::decode(self.catalog.as_bytes())?)
     }
 
     /// The snapshot with which the chunk's last layer ends, as its name says. The chunk has no later commit in this backup.
     pub fn unchanged_after(&self, chunk: ChunkId) -> Option<CommitSeq> {
-        self.layers.get(&chunk)?.last()?.rsplit('-').nth(1)?.parse().ok().map(CommitSeq)
+        end_of(self.layers.get(&chunk)?.last()?)
     }
 
     /// Of the chunk's layers together. An unknown size counts as the largest.
@@ -51,6 +73,11 @@ impl Manifest {
         let bytes = |layer: &String| self.digests.get(layer).map_or(u64::MAX, |digest| digest.bytes);
         self.layers.get(&chunk).into_iter().flatten().map(bytes).fold(0, u64::saturating_add)
     }
+}
+
+/// The snapshot with which a layer ends. Its name ends with `-<after>-<until>-<id>`.
+pub fn end_of(layer: &str) -> Option<CommitSeq> {
+    layer.rsplit('-').nth(1)?.parse().ok().map(CommitSeq)
 }
 
 /// A backup as the name of its manifest describes it, so that backups can be ordered without reading them. The derived order

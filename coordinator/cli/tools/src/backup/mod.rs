@@ -5,7 +5,8 @@
 //! and only the commits since the backup before. A `restore` puts each chunk together in a scratch store, and sends its `segments`,
 //! or else its rows as ordinary writes. Either way the new cluster may have any nodes, and has its own commit sequences.
 //! A frequent policy's backups also have the `past` since the one before, so that any `moment` can be restored.
-//! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups.
+//! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups, and `purge`
+//! the rows that only those had.
 //!
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
@@ -31,6 +32,7 @@ mod manifest;
 mod moment;
 mod past;
 mod prune;
+mod purge;
 mod repository;
 mod rescue;
 mod restore;

@@ -4,7 +4,8 @@
 //! success. So each backup has a marker in `running/`, and succeeds only if the marker is still there after it has written its
 //! manifest. Pruning takes these steps, in this order:
 //!
-//! 1. It removes the old manifests. A backup that begins later does not build on them.
+//! 1. It removes the old manifests, and has the others name layers without the deleted rows (`purge`). A backup that begins later
+//!    builds on those.
 //! 2. It lists the layers. Those of a backup that begins later are not in the list.
 //! 3. It removes all markers. A backup that began earlier now fails, or has written its manifest.
 //! 4. It reads the manifests that are there, and removes the listed layers that none of them names.
@@ -16,6 +17,7 @@
 
 use super::layer::Damaged;
 use super::manifest::Entry;
+use super::purge;
 use super::repository::Repository;
 use proto::ClusterId;
 use std::io::ErrorKind;
@@ -62,8 +64,10 @@ pub async fn run(
     for entry in removed.iter().rev() {
         repository.remove(&entry.path()).await?;
     }
+    // This may fail for lack of room, which the unused layers then free.
+    let purged = purge::run(repository, cluster, &own_entries(repository, cluster).await?).await;
     remove_unused_layers(repository, cluster).await?;
-    Ok(removed)
+    purged.map(|()| removed)
 }
 
 async fn remove_unused_layers(repository: &Repository, cluster: ClusterId) -> anyhow::Result<()> {

@@ -71,7 +71,7 @@ impl fmt::Display for Written {
 
 pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationToken) -> anyhow::Result<Written> {
     let catalog = unless_stopped(stop, source.catalog()).await?;
-    let manifest = Manifest { catalog, ..Manifest::default() };
+    let manifest = Manifest::new(catalog);
     let backup = block_in_place(|| manifest.decoded())?;
     let cluster = backup.catalog.cluster();
     let repository = block_in_place(|| Repository::create(&plan.place, plan.key.clone(), cluster))?;
@@ -292,6 +292,11 @@ impl Writer {
         let inherited =
             chain.layers.iter().filter_map(|layer| Some((layer.clone(), *base?.manifest.digests.get(layer)?)));
         self.manifest.digests.extend(inherited);
+        if let Some(base) = base {
+            for layer in chain.layers.iter().filter(|layer| base.manifest.digests.contains_key(*layer)) {
+                self.manifest.set_first_removal(layer, base.manifest.first_removal(layer));
+            }
+        }
         self.manifest.layers.insert(chunk.id, chain.layers);
         Ok(bytes)
     }
@@ -305,7 +310,7 @@ impl Writer {
             first.push(frame);
         }
         ensure!(first.len() >= EMPTY_FRAMES, "the server sent too little");
-        let ExportHead { after, until, horizon, .. } =
+        let ExportHead { after, until, horizon, first_removal, .. } =
             ExportHead::of(&first[0]).context("the server sent no export")?;
         let (mut added, mut bytes) = (None, 0);
         if first.len() > EMPTY_FRAMES {
@@ -321,6 +326,7 @@ impl Writer {
             let digest = layer.digest();
             self.finish_layer(path.clone()).await?;
             self.manifest.digests.insert(path.clone(), digest);
+            self.manifest.set_first_removal(&path, first_removal.unwrap_or_default());
             (added, bytes) = (Some(path), digest.bytes);
         }
         if let Some(past) = &mut self.manifest.past
