@@ -4,7 +4,7 @@
 //! - `f64/<k>`, `f32/<k>`: every value is a short decimal, kept as the integer value·10^k in a DECIMAL(18,k) INT64.
 //!   Reading back divides by 10^k, which gives the very same bits: both numbers are below 2^53 and 10^22, exact as
 //!   doubles, and the division rounds once. Values for which it does not (NaN, infinities, -0.0, long fractions) keep
-//!   the whole column as floats.
+//!   the whole column as floats. So does a segment for the tier (`Destination::is_shared`).
 //! - `nan`: a float column that holds a NaN. It has no statistics; older files have some that leave the NaN out, and must not
 //!   be used to skip rows.
 //! - `interval`: 16 bytes, little-endian nanoseconds, days, months. `intervals`: the same for the elements of an array.
@@ -112,11 +112,11 @@ pub fn comparable(data_type: &DataType) -> bool {
 }
 
 /// The form in which a column of a whole segment is written.
-pub(super) fn store(field: &Field, array: &ArrayRef) -> (Field, ArrayRef) {
+pub(super) fn store(field: &Field, array: &ArrayRef, keeps_floats: bool) -> (Field, ArrayRef) {
     let (text, array) = match field.data_type() {
         DataType::Float64 => {
             let values = array.as_primitive::<Float64Type>();
-            match as_decimals(values) {
+            match (!keeps_floats).then(|| as_decimals(values)).flatten() {
                 Some((k, decimals)) => (Some(format!("f64/{k}")), decimals),
                 None => (values.iter().flatten().any(f64::is_nan).then(|| "nan".to_owned()), Arc::clone(array)),
             }
@@ -124,7 +124,7 @@ pub(super) fn store(field: &Field, array: &ArrayRef) -> (Field, ArrayRef) {
         DataType::Float32 => {
             let values = array.as_primitive::<Float32Type>();
             let same = |v: f64, k: (i64, u8)| (unscale(k.0, k.1) as f32).to_bits() == (v as f32).to_bits();
-            match scaled(values.iter().flatten().map(f64::from), same) {
+            match (!keeps_floats).then(|| scaled(values.iter().flatten().map(f64::from), same)).flatten() {
                 Some(k) => (Some(format!("f32/{k}")), to_decimal(values.iter().map(|v| v.map(f64::from)), k)),
                 None => (values.iter().flatten().any(f32::is_nan).then(|| "nan".to_owned()), Arc::clone(array)),
             }
@@ -326,7 +326,7 @@ mod tests {
     fn round_trip(values: Vec<Option<f64>>) -> Stored {
         let field = Field::new("v", DataType::Float64, true);
         let array: ArrayRef = Arc::new(Float64Array::from(values.clone()));
-        let (stored_field, stored) = store(&field, &array);
+        let (stored_field, stored) = store(&field, &array, false);
         let column = StoredColumn::of(&stored_field).unwrap();
         let back = restore(column.stored, stored);
         let bits = |v: Option<f64>| v.map(f64::to_bits);
@@ -358,14 +358,14 @@ mod tests {
     #[test]
     fn single_floats_and_intervals_come_back() {
         let floats: ArrayRef = Arc::new(Float32Array::from(vec![Some(0.1), None, Some(-7.25)]));
-        let (field, stored) = store(&Field::new("v", DataType::Float32, true), &floats);
+        let (field, stored) = store(&Field::new("v", DataType::Float32, true), &floats, false);
         let column = StoredColumn::of(&field).unwrap();
         assert_eq!(column.stored, Stored::Float32 { scale: 2 });
         assert_eq!(&restore(column.stored, stored), &floats);
 
         let interval = IntervalMonthDayNano::new(-3, 40, 1_500_000_000);
         let intervals: ArrayRef = Arc::new(IntervalMonthDayNanoArray::from(vec![Some(interval), None]));
-        let (field, stored) = store(&Field::new("v", intervals.data_type().clone(), true), &intervals);
+        let (field, stored) = store(&Field::new("v", intervals.data_type().clone(), true), &intervals, false);
         assert_eq!(&restore(StoredColumn::of(&field).unwrap().stored, stored), &intervals);
     }
 }

@@ -60,8 +60,8 @@ impl<'a> Column<'a> {
     }
 
     /// The field and the column in the form that is written.
-    pub(super) fn stored(self, field: &Field) -> (Field, Column<'a>) {
-        let (field, values) = store(field, &self.values);
+    pub(super) fn stored(self, field: &Field, keeps_floats: bool) -> (Field, Column<'a>) {
+        let (field, values) = store(field, &self.values, keeps_floats);
         assert!(field.is_nullable() || values.null_count() == 0, "each batch has checked its NULLs");
         let field = if self.entries.is_some() { field.with_data_type(DataType::Utf8) } else { field };
         (field, Column { values, entries: self.entries })

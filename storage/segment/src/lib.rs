@@ -82,7 +82,7 @@ pub use sort::check_order;
 use statistics::check_statistics;
 #[cfg(test)]
 use write::same_seq;
-pub use write::{SegmentRows, Seqs, write, write_in};
+pub use write::{Destination, SegmentRows, Seqs, write, write_in};
 
 use crate::error::{Result, StorageError};
 use arrow::array::ArrayRef;

@@ -95,6 +95,16 @@ pub fn same_seq(seq: CommitSeq, rows: usize) -> Seqs {
     Seqs::Runs(vec![(seq.0 as i64, rows)])
 }
 
+/// What a new segment becomes a part of.
+#[derive(Clone, Copy, Default)]
+pub struct Destination {
+    /// A segment of a window is not cut into slices of time.
+    pub window: Option<WindowPlace>,
+    /// Other programs read it together with more files, and cast all to the types of the first. So its floats stay floats, which
+    /// takes more room than decimals of a scale that its own values decide.
+    pub is_shared: bool,
+}
+
 /// A segment that is ready to be written.
 struct Contents {
     schema: SchemaRef,
@@ -118,15 +128,15 @@ pub fn write(
     layout: &ChunkLayout,
     rows: SegmentRows,
 ) -> Result<(SegmentRecord, Option<UInt32Array>)> {
-    write_in(None, vfs, dir, chunk, number, layout, rows)
+    write_in(Destination::default(), vfs, dir, chunk, number, layout, rows)
 }
 
-/// As `write`. A segment of a window is not cut into slices of time.
+/// As `write`.
 ///
 /// # Errors
 /// As `write`.
 pub fn write_in(
-    window: Option<WindowPlace>,
+    destination: Destination,
     vfs: &dyn Vfs,
     dir: &Path,
     chunk: ReplicaId,
@@ -150,7 +160,7 @@ pub fn write_in(
     let path = dir.join(file_name(chunk, number));
     let serves_lookups = layout.time.is_none() && !layout.keys.is_empty();
     let Contents { schema, mut columns, directory, order, keys, profile } =
-        contents(&rows, &positions, series_keys, window.is_some(), serves_lookups, &path)?;
+        contents(&rows, &positions, series_keys, destination, serves_lookups, &path)?;
     drop(rows);
 
     let properties = properties(&schema, &positions).build();
@@ -199,7 +209,7 @@ pub fn write_in(
         place: Place::Local,
         keys,
         ranges: None,
-        window,
+        window: destination.window,
         series: profile.map(Box::new),
     };
     Ok((record.with_ranges(layout.time, &schema, &groups), order))
@@ -210,10 +220,11 @@ fn contents(
     rows: &SegmentRows,
     sort: &[usize],
     series_keys: usize,
-    is_in_window: bool,
+    destination: Destination,
     serves_lookups: bool,
     path: &Path,
 ) -> Result<Contents> {
+    let is_in_window = destination.window.is_some();
     let keys = sort.iter().map(|at| rows.column(*at, true)).collect::<Result<Vec<_>>>()?;
     let (sliced, profile, series) = arrange(&keys, series_keys, is_in_window, rows.count())?;
     let range = keys.first().filter(|_| is_in_window || series_keys > 0).and_then(key_range);
@@ -228,7 +239,7 @@ fn contents(
         false => (at, Ok(Column { values: rows.seqs(), entries: None })),
     });
     for (at, column) in sort.iter().copied().zip(keys.into_iter().map(Ok)).chain(others) {
-        let (field, column) = column?.stored(&fields[at]);
+        let (field, column) = column?.stored(&fields[at], destination.is_shared);
         let encoded =
             encoder.encode(&field, &column, sort.contains(&at)).map_err(|error| parquet_error(path, error))?;
         done.insert(at, (field, encoded, column.only(&last_rows)?));

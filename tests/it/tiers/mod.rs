@@ -5,6 +5,7 @@ mod backups;
 pub mod bucket;
 mod failures;
 mod flags;
+mod floats;
 #[path = "../../../bench/src/tiers/proxy.rs"]
 pub mod proxy;
 mod reading;

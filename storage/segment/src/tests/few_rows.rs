@@ -122,8 +122,16 @@ fn the_first_read_of_a_series_takes_a_fraction_of_many_long_keys() {
     let sealed =
         SegmentRows { batches: vec![(same_seq(CommitSeq(5), rows.num_rows()), rows.clone())], ids, time: None };
     vfs.create_dir(dir).unwrap();
-    let (record, _) =
-        write_in(Some(WindowPlace { number: 1, position: 0 }), &vfs, dir, CHUNK, 1, &layout, sealed).unwrap();
+    let (record, _) = write_in(
+        Destination { window: Some(WindowPlace { number: 1, position: 0 }), is_shared: false },
+        &vfs,
+        dir,
+        CHUNK,
+        1,
+        &layout,
+        sealed,
+    )
+    .unwrap();
     let (files, segment) = (roomy(), Segment::new(record, dir, CHUNK));
     let read = |at: usize| {
         let (found, bytes) = scan_key(&vfs, &files, &segment, &rows, Some(Scalar::Text(keys[at].clone()))).unwrap();

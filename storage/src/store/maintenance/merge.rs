@@ -169,6 +169,7 @@ impl Core {
             erased,
             until: CommitSeq::MAX,
             segment_bytes: plan.segment_bytes(options),
+            is_for_tier: false,
         };
         let left = plan.segments.iter().filter(|it| emptied_by(deletes, &it.record).is_none_or(|seq| seq > *horizon));
         let sources = left.cloned().map(Source::Listed).collect::<Vec<_>>();

@@ -12,7 +12,7 @@ use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::DataType;
 use arrow::row::{RowConverter, SortField};
 use segment::address::PartDeletes;
-use segment::{SegmentRecord, SegmentRows, Seqs, Shape, WindowPlace, comparable};
+use segment::{Destination, SegmentRecord, SegmentRows, Seqs, Shape, WindowPlace, comparable};
 use std::ops::Range;
 use std::path::Path;
 
@@ -109,7 +109,8 @@ impl<'a> Merge<'a> {
     ) -> Result<Written> {
         let (Rewrite { core, chunk, layout, deletes, until, .. }, Cut { rows, batches }) = (self.rewrite, cut);
         let former = batches.into_iter().map(|batch| (batch.part, batch.positions)).collect::<Vec<_>>();
-        let (record, order) = segment::write_in(window, core.vfs.as_ref(), dir, *chunk, number, layout, rows)?;
+        let destination = Destination { window, is_shared: self.rewrite.is_for_tier };
+        let (record, order) = segment::write_in(destination, core.vfs.as_ref(), dir, *chunk, number, layout, rows)?;
         let mut new = (0..record.rows as u32).collect::<Vec<_>>();
         order.iter().flat_map(|order| order.values().iter().zip(0u32..)).for_each(|(at, to)| new[*at as usize] = to);
         let former = former.iter().flat_map(|(part, rows)| rows.values().iter().map(move |row| (*part, *row)));

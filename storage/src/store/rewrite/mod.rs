@@ -42,6 +42,7 @@ pub(super) struct Rewrite<'a> {
     pub(super) until: CommitSeq,
     /// The usual size of a new segment, in memory.
     pub(super) segment_bytes: usize,
+    pub(super) is_for_tier: bool,
 }
 
 /// What it takes to read some runs side by side.

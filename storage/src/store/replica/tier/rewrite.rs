@@ -56,7 +56,17 @@ impl Core {
         let Some(layout) = &history.layout else { return Ok(output) };
         let segment_bytes = self.options.tier_segment_bytes.min(self.options.segment_bytes_max / 2);
         let (deletes, erased) = (Default::default(), history.dropped.erased.clone());
-        let rewrite = Rewrite { core: self, chunk: id, layout, deletes, horizon, erased, until, segment_bytes };
+        let rewrite = Rewrite {
+            core: self,
+            chunk: id,
+            layout,
+            deletes,
+            horizon,
+            erased,
+            until,
+            segment_bytes,
+            is_for_tier: true,
+        };
         let written = Tiering { rewrite, output: &mut output, dir, deliver }.write(history.runs);
         written.inspect_err(|error| self.note_damage(id, error))?;
         Ok(output)
