@@ -10,7 +10,8 @@ use vfs::{Vfs, read_all};
 
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.
-const FORMAT: Window = Window { previous: 6, current: 6 };
+/// 7: chunks have dropped columns, which the identities of their rows leave out.
+const FORMAT: Window = Window { previous: 6, current: 7 };
 const FILE: &str = "FORMAT";
 const NEW_FILE: &str = "FORMAT.new";
 const PREFIX: &str = "seriatim storage ";

@@ -235,10 +235,10 @@ fn other_formats_are_refused_by_name_and_the_last_one_is_left_behind() {
     let vfs = SimVfs::new(1);
     drop(open(&vfs));
     let format = Path::new(DIR).join("FORMAT");
-    for other in ["1", "7"] {
+    for other in ["1", "8"] {
         vfs.set_contents(&format, format!("seriatim storage {other}\n").as_bytes());
         let error = try_open(&vfs).err().unwrap();
-        assert!(matches!(&error, StorageError::Format { found, expected: 6, .. } if found == other), "{error}");
+        assert!(matches!(&error, StorageError::Format { found, expected: 7, .. } if found == other), "{error}");
     }
     vfs.set_contents(&format, b"seriatim storage 3\n");
     drop(open(&vfs));

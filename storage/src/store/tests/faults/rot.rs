@@ -59,10 +59,11 @@ fn a_flipped_bit_anywhere_is_found_and_never_changes_an_answer() {
                 let context = format!("round {round}, bit {bit} of {}", path.display());
                 vfs.flip_bit(path, bit);
                 assert!(!crate::verify(&vfs, Path::new(DIR)).is_empty() || kind(path) == "format file", "{context}");
-                // The file is then upgraded again, and the manifest has its own format version.
-                let is_older_format = vfs.contents(path).unwrap() == b"seriatim storage 4\n";
+                // Another format that this build reads does no harm, because the manifest has its own format version.
+                let contents = vfs.contents(path).unwrap();
+                let is_other_format = [4, 7].iter().any(|it| contents == format!("seriatim storage {it}\n").as_bytes());
                 assert!(
-                    is_found_out(&vfs, &expected, &[path], &context) || is_older_format,
+                    is_found_out(&vfs, &expected, &[path], &context) || is_other_format,
                     "{context}: went unnoticed"
                 );
                 vfs.kill_process();
