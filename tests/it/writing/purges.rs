@@ -93,6 +93,7 @@ async fn vacuum_full_leaves_no_deleted_value_in_any_file() {
     assert!(session.lines(LEFT).await.is_empty());
     assert_eq!(session.code(&format!("SELECT * FROM t FOR SYSTEM_TIME AS OF '{before}'")).await, "72000");
     check_live_rows(&session).await;
+    assert_eq!(session.code("DELETE FROM t; VACUUM FULL t").await, "25001");
     assert_eq!(session.code("BEGIN; VACUUM (FULL) t").await, "25001");
 }
 

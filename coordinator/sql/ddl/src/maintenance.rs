@@ -8,7 +8,7 @@ use crate::lookup::{check_exist, table_with};
 use catalog::CatalogState;
 use catalog::temporary::is_temporary;
 use cluster::admin::Deletions;
-use proto::{Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,8 +54,14 @@ pub async fn tables(session: &mut dyn Context, statement: &MaintenanceStmt) -> R
 /// Takes the deleted rows and dropped columns of the tables and their partitions out of all files, and warns of those that stay.
 ///
 /// # Errors
-/// Those of `Cluster::purge`.
+/// `25001` in a transaction that has made changes; those of `Cluster::purge`.
 pub async fn vacuum_full(session: &mut dyn Context, tables: &[TableId]) -> Result<()> {
+    let transaction = session.transaction();
+    // Several statements in one message share a transaction too, and its own deletions could not be purged.
+    if transaction.lock().await.has_changes() {
+        let message = "VACUUM cannot run inside a transaction block";
+        return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message).hint("Commit first."));
+    }
     let (cluster, catalog) = (Arc::clone(session.cluster()), session.catalog().await);
     let tables = tables.iter().flat_map(|id| catalog.tree(*id)).map(|table| table.id).collect::<BTreeSet<_>>();
     let (tables, mut left) = (Vec::from_iter(tables), Vec::<Deletions>::new());
@@ -65,7 +71,6 @@ pub async fn vacuum_full(session: &mut dyn Context, tables: &[TableId]) -> Resul
     // The second pass erases the columns that the first has found.
     for _ in 0..2 {
         session.look_anew().await?;
-        let transaction = session.transaction();
         let until = transaction.lock().await.snapshot().seq();
         left = cluster.purge(tables.clone(), until).await?;
         if left.iter().all(|deletions| deletions.columns_count == 0) {

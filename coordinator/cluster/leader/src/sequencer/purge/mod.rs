@@ -130,7 +130,7 @@ impl Sequencer {
 
     async fn await_moves(&self, chunks: Vec<ChunkKey>) {
         for chunk in chunks {
-            while matches!(self.has_settled(chunk), Ok(false)) {
+            while self.check().is_ok() && matches!(self.has_settled(chunk), Ok(false)) {
                 sleep(self.options.horizon_interval).await;
             }
         }
