@@ -68,8 +68,9 @@ async fn the_stuck_jobs_of_one_role_hold_up_nobody_else_and_end_when_they_are_de
     session.run("SET ROLE modest; SELECT cron.schedule('1 second', 'SELECT 1'); RESET ROLE").await;
     session.run("SELECT add_retention_policy('t', interval '1 year')").await;
     session.run("SELECT seriatim.add_backup_policy('daily', interval '1 day')").await;
-    until(&session, "SELECT count(DISTINCT job_id) FROM timescaledb_information.job_history WHERE succeeded", &["3"])
+    until(&session, "SELECT count(DISTINCT job_id) FROM timescaledb_information.job_history WHERE succeeded", &["2"])
         .await;
+    until(&session, "SELECT DISTINCT username FROM cron.job_run_details WHERE status = 'succeeded'", &["modest"]).await;
     assert_eq!(session.number("SELECT count(*) FROM t").await, 0);
 
     session.run("SELECT cron.unschedule(jobid) FROM cron.job").await;
