@@ -76,7 +76,7 @@ pub async fn run(
 /// The last of several options of one name counts.
 fn read_options(options: &[DefElem]) -> Result<(ExplainOptions, Format)> {
     let (mut wanted, mut format) = (ExplainOptions::new(false, false), Format::Text);
-    let (mut timing, mut buffers, mut summary, mut wal) = (None, None, None, false);
+    let (mut timing, mut buffers, mut summary, mut wal, mut serializes) = (None, None, None, false, false);
     for DefElem { name, value, .. } in options {
         let on = || is_on(name, value.as_deref());
         match name.as_str() {
@@ -89,6 +89,15 @@ fn read_options(options: &[DefElem]) -> Result<(ExplainOptions, Format)> {
             "wal" => wal = on()?,
             // Settings that are not the defaults: none has a part in planning.
             "settings" => drop(on()?),
+            // As with WAL, there are no such figures to show.
+            "memory" => drop(on()?),
+            "serialize" => serializes = is_serialized(value.as_deref())?,
+            "generic_plan" => {
+                if on()? {
+                    return Err(Error::unsupported("EXPLAIN (GENERIC_PLAN)")
+                        .hint("A plan depends on the chunks that its values select. Write values in the place of the parameters."));
+                }
+            }
             "format" => format = format_of(value.as_deref().unwrap_or_default())?,
             _ => {
                 let message = format!("unrecognized EXPLAIN option \"{name}\"");
@@ -96,7 +105,7 @@ fn read_options(options: &[DefElem]) -> Result<(ExplainOptions, Format)> {
             }
         }
     }
-    for (name, asked) in [("WAL", wal), ("TIMING", timing == Some(true))] {
+    for (name, asked) in [("WAL", wal), ("TIMING", timing == Some(true)), ("SERIALIZE", serializes)] {
         if asked && !wanted.analyze {
             let message = format!("EXPLAIN option {name} requires ANALYZE");
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
@@ -113,6 +122,17 @@ fn is_on(name: &str, value: Option<&str>) -> Result<bool> {
         None | Some("true" | "on" | "1") => Ok(true),
         Some("false" | "off" | "0") => Ok(false),
         Some(_) => Err(Error::new(SqlState::SYNTAX_ERROR, format!("{name} requires a Boolean value"))),
+    }
+}
+
+fn is_serialized(value: Option<&str>) -> Result<bool> {
+    match value.map(str::to_lowercase).as_deref() {
+        None | Some("text" | "binary") => Ok(true),
+        Some("none" | "off") => Ok(false),
+        Some(other) => Err(Error::new(
+            SqlState::SYNTAX_ERROR,
+            format!("unrecognized value for EXPLAIN option \"serialize\": \"{other}\""),
+        )),
     }
 }
 
