@@ -29,8 +29,8 @@ pub struct TcpSettings {
     pub check_interval: Option<Duration>,
 }
 
-/// The parameters a client is told at connection and on every change, in PostgreSQL 15's spelling and order.
-pub const REPORTED_PARAMETERS: [&str; 13] = [
+/// The parameters a client is told at connection and on every change, in PostgreSQL 18's spelling.
+pub const REPORTED_PARAMETERS: [&str; 15] = [
     "application_name",
     "client_encoding",
     "DateStyle",
@@ -39,6 +39,8 @@ pub const REPORTED_PARAMETERS: [&str; 13] = [
     "integer_datetimes",
     "IntervalStyle",
     "is_superuser",
+    "scram_iterations",
+    "search_path",
     "server_encoding",
     "server_version",
     "session_authorization",

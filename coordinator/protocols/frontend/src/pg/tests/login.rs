@@ -52,13 +52,13 @@ async fn an_unknown_role_and_a_wrong_password_look_the_same() {
 }
 
 #[tokio::test]
-async fn the_client_is_told_all_thirteen_parameters_and_its_key() {
+async fn the_client_is_told_all_parameters_and_its_key() {
     let server = start().await;
     for (version, key_bytes) in [(V3, 4), (V3 + 2, 32)] {
         let mut raw = Raw::connect(server.addr).await;
         raw.send(&startup(version, b"user\0trusty\0application_name\0it\0")).await;
         let messages = raw.until_ready().await;
-        assert_eq!(kinds(&messages), format!("R{}KZ", "S".repeat(13)));
+        assert_eq!(kinds(&messages), format!("R{}KZ", "S".repeat(REPORTED_PARAMETERS.len())));
         let names = messages[1..14].iter().map(|m| m.body.split(|byte| *byte == 0).next().unwrap().to_vec());
         assert!(names.eq(REPORTED_PARAMETERS.iter().map(|name| name.as_bytes().to_vec())));
         assert_eq!(messages[1].body, b"application_name\0it\0");
