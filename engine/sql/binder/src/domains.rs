@@ -181,10 +181,8 @@ impl Binder<'_> {
                 conditions.push((subject.clone().is(Test::Null, true), Expr::null(PgType::Text)));
             }
             for (name, check) in &domain.checks {
-                conditions.push((
-                    binder.instantiate(check, &|_| subject.clone())?,
-                    Expr::constant(PgType::Text, name.as_str()),
-                ));
+                let condition = binder.instantiate(check, &|_| subject.clone())?;
+                conditions.push((binder.keeping_order(condition), Expr::constant(PgType::Text, name.as_str())));
             }
             Ok(conditions)
         })

@@ -31,6 +31,7 @@ pub fn store_query(query: Query, catalog: &dyn Catalog) -> Result<StoredQuery> {
 /// When one of its relations cannot be read.
 pub fn bind_stored(stored: &StoredQuery, reader: Reader, environment: &Environment) -> Result<BoundQuery> {
     let mut binder = Binder::new(environment, &[]);
+    binder.collations.is_stored = true;
     let query = binder.instantiate_query(stored, reader)?;
     binder.finish(query, 0)
 }

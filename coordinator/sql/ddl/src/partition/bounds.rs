@@ -44,7 +44,9 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
                     .hint("Write COLLATE \"C\" after the key, so that the bounds are compared by their bytes."));
             }
             // A dump must repeat the clause.
-            if has_linguistic_part(table, &item)? {
+            let has_default = session.caller().variables.settings().default_collation.is_some();
+            let has_own = matches!(&item, KeyItem::Column(id) if table.column_by_id(*id).is_some_and(|own| own.collation.is_some()));
+            if has_linguistic_part(table, &item)? || (has_default && !has_own) {
                 let clause = if collation.is_some() { written.clone() } else { by_bytes(session, written) };
                 item = key_item(session, table, &clause).await?;
             }

@@ -60,7 +60,20 @@ impl Binder<'_> {
     }
 
     fn may_need_keys(&self) -> bool {
-        self.collations.are_used || self.environment.catalog.default_collation().is_some()
+        self.collations.are_used || self.default_collation().is_some()
+    }
+
+    fn default_collation(&self) -> Option<Collation> {
+        self.environment.catalog.default_collation().filter(|_| !self.collations.is_stored)
+    }
+
+    /// Marks a stored condition within a statement, so that a session's default collation cannot change which rows pass it.
+    /// The mark is a COLLATE clause, which no other Boolean can have. The walk removes it again.
+    pub(crate) fn keeping_order(&self, mut condition: Expr) -> Expr {
+        if self.default_collation().is_some() {
+            condition.apply_collation(COLLATE, "C");
+        }
+        condition
     }
 
     fn derive_ctes(&mut self, with: &mut [Cte]) -> Result<()> {
@@ -234,9 +247,18 @@ impl Binder<'_> {
     }
 
     fn derive(&mut self, expr: &mut Expr) -> Result<Derivation> {
+        if expr.ty == PgType::Bool
+            && let Some((condition, _)) = expr.as_collation_call(COLLATE)
+        {
+            *expr = condition.clone();
+            let was_stored = std::mem::replace(&mut self.collations.is_stored, true);
+            let derived = self.derive(expr);
+            self.collations.is_stored = was_stored;
+            return derived;
+        }
         let derived = self.derive_from_operands(expr)?;
         let derived = self.derivation_of_type(&expr.ty).unwrap_or(derived);
-        Ok(match self.environment.catalog.default_collation() {
+        Ok(match self.default_collation() {
             Some(default) => derived.or_default(default, &expr.ty),
             None => derived,
         })

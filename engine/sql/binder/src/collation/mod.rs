@@ -19,6 +19,8 @@ use types::{Collation, PgType};
 pub(crate) struct Collations {
     /// Whether there may be another one than the default.
     pub are_used: bool,
+    /// Whether the tree that is being walked is a definition. It keeps the order that it was given, whatever today's default collation is.
+    pub is_stored: bool,
     columns: HashMap<ColumnRef, Derivation>,
     /// The columns that hold the rows of an earlier part of the statement, each with the column of that part.
     copies: HashMap<ColumnRef, ColumnRef>,

@@ -131,7 +131,7 @@ impl Binder<'_> {
         target.bound.needs.extend(has_subquery.then_some((Right::Select, Vec::new())));
         target.bound.checks.extend(condition.clone().filter(|_| layer.is_checked).map(|it| (layer.name.clone(), it)));
         target.bound.views.insert(0, layer.id);
-        target.conditions.extend(condition);
+        target.conditions.extend(condition.map(|condition| self.keeping_order(condition)));
         target.is_barrier |= layer.view.is_barrier;
         target.relation = NamedRelation { name: target.bound.alias.clone(), columns, ..NamedRelation::default() };
         (target.name, target.settable) = (layer.name, settable);
