@@ -68,7 +68,9 @@ async fn run(session: &mut Session, sql: &str) -> Result<Answer> {
         session.txn.variables.set_own(name, Some(value.to_owned()));
         (name, former)
     });
+    let outer = session.nesting.begin_builtins_only();
     let answer = Box::pin(statement::execute(session, parsed, Vec::new())).await;
+    session.nesting.end_builtins_only(outer);
     former.into_iter().for_each(|(name, value)| session.txn.variables.set_own(name, value));
     session.nesting.ascend();
     answer
