@@ -169,18 +169,23 @@ async fn of_random_commits_to_the_same_rows_only_the_last_in_force_can_be_revert
         let (dice, mut all, mut in_force) =
             (Dice::new(seed), Vec::<String>::new(), Vec::<(String, Vec<String>)>::new());
         session.run("DROP TABLE IF EXISTS t; CREATE TABLE t AS SELECT 0 AS n").await;
-        for step in 1..12 {
+        for step in 1..14 {
             let before = session.lines(ROWS).await;
-            if all.is_empty() || dice.percent(35) {
-                session.run(&format!("UPDATE t SET n = {step}")).await;
+            if before.is_empty() || (!in_force.is_empty() && dice.percent(20)) {
+                let (undo, rows) = in_force.pop().unwrap();
+                session.run(&undo).await;
+                assert_eq!(session.lines(ROWS).await, rows, "seed {seed}");
+            } else {
+                let update = format!("UPDATE t SET n = {step}");
+                session.run(if dice.percent(50) { "DELETE FROM t" } else { update.as_str() }).await;
                 all.push(undo_of_last(&session, "t").await);
                 in_force.push((all[all.len() - 1].clone(), before));
-                continue;
             }
-            let undo = &all[all.len() - 1 - dice.below(all.len().min(3))];
-            let undone = in_force.pop_if(|(last, _)| *last == *undo);
-            assert_eq!(session.code(undo).await, if undone.is_some() { "" } else { "55000" }, "seed {seed}");
-            assert_eq!(session.lines(ROWS).await, undone.map_or(before, |(_, rows)| rows), "seed {seed}");
+            for undo in &all[all.len().saturating_sub(3)..] {
+                if in_force.last().is_none_or(|(last, _)| last != undo) {
+                    assert_eq!(session.code(undo).await, "55000", "seed {seed}");
+                }
+            }
         }
     }
 }
