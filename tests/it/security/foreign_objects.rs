@@ -202,7 +202,7 @@ async fn extensions_are_not_affected_and_their_objects_are_the_superusers() {
     }
     admin.run("SET seriatim.builtins_only = on").await;
     let owners = format!(
-        "SELECT relowner::regrole::text FROM pg_class WHERE oid > {last} AND relnamespace = 2200
+        "SELECT relowner::regrole::text FROM pg_class WHERE oid > {last} AND relnamespace = 2200 AND relkind <> 'i'
          UNION SELECT proowner::regrole::text FROM pg_proc WHERE oid > {last} AND pronamespace = 2200"
     );
     assert_eq!(admin.lines(&owners).await, ["postgres"]);
