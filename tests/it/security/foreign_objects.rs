@@ -207,11 +207,12 @@ async fn extensions_are_not_affected_and_their_objects_are_the_superusers() {
     );
     assert_eq!(admin.lines(&owners).await, ["postgres"]);
 
+    agent.run("CREATE TABLE sites (id integer)").await;
     let calls = [
-        ("addgeometrycolumn", "'climate', 'place', 4326, 'POINT', 2"),
-        ("find_srid", "'public', 'climate', 'place'"),
-        ("updategeometrysrid", "'climate', 'place', 3857"),
-        ("dropgeometrycolumn", "'climate', 'place'"),
+        ("addgeometrycolumn", "'sites', 'place', 4326, 'POINT', 2"),
+        ("find_srid", "'public', 'sites', 'place'"),
+        ("updategeometrysrid", "'sites', 'place', 3857"),
+        ("dropgeometrycolumn", "'sites', 'place'"),
     ];
     let routines = "SELECT DISTINCT proname FROM pg_proc JOIN pg_language l ON l.oid = prolang";
     for name in admin.lines(&format!("{routines} WHERE pg_proc.oid > {last} AND lanname IN ('sql', 'plpgsql')")).await {
