@@ -90,6 +90,29 @@ fn every_format_is_read_by_import() {
 }
 
 #[test]
+fn import_gives_back_the_values_of_both_kinds_of_csv() {
+    let home = Home::new();
+    let script =
+        "CREATE TABLE t (id int, word text, span interval, v float, doc jsonb, ok bool); CREATE TABLE back (LIKE t);
+        INSERT INTO t VALUES (1, '=1+1', '-1 hour', '-Infinity', '-1', true), (2, '''=1', '1 day', 1.5, '{}', false),
+            (3, '', NULL, NULL, NULL, NULL), (4, NULL, NULL, 1, NULL, NULL), (5, ' a ', NULL, 2, NULL, NULL),
+            (6, '007', NULL, 3, NULL, NULL), (7, '''90s', NULL, 4, NULL, NULL)";
+    home.script("csv", script).unwrap();
+    let rows = |table: &str| {
+        let query = format!("SELECT id, quote_nullable(word), span::text, v, doc::text, ok FROM {table} ORDER BY id");
+        home.script("csv", &query).unwrap()
+    };
+    for flags in [&[][..], &["--spreadsheet"][..]] {
+        home.run(&[&["export", "t.csv", "--table", "t"][..], flags].concat()).unwrap();
+        for table in ["back", "made"] {
+            home.run(&["import", "t.csv", "--table", table, "--create"]).unwrap();
+            assert_eq!(rows(table), rows("t"), "{table} {flags:?}");
+        }
+        home.script("csv", "SELECT NOT ok FROM made; DROP TABLE made; TRUNCATE back").unwrap();
+    }
+}
+
+#[test]
 fn text_stays_text_in_a_spreadsheet() {
     let home = Home::new();
     let told = |file: &str, query: &str| {

@@ -88,6 +88,7 @@ impl Column {
         let written = row.get(self.place);
         let field = written.trim();
         let value = match &self.kind {
+            Kind::Verbatim if written.is_empty() && !self.holds_texts() => return Ok(None),
             Kind::Text if row.value(self.place).is_some() => Some(written.to_owned()),
             Kind::Verbatim if row.value(self.place).is_some() => match &self.timeline {
                 Some(timeline) => timeline.text(row.number, field).or_else(|| Some(written.to_owned())),
@@ -114,6 +115,12 @@ impl Column {
             Kind::Time(_) => self.timeline.as_ref().and_then(|timeline| timeline.text(row.number, field)),
         };
         value.map(Some).with_context(|| format!("column \"{}\": {field:?} is not of type {}", self.name, self.sql_type))
+    }
+
+    /// Whether an empty text is a value of its type.
+    fn holds_texts(&self) -> bool {
+        let ty = self.sql_type.to_lowercase();
+        !ty.ends_with(']') && (ty.contains("text") || ty.contains("char") || ty == "name")
     }
 }
 

@@ -13,6 +13,8 @@ const DETECTION_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone)]
 pub struct Contents {
     pub encoding: &'static Encoding,
+    /// It begins with the byte order mark of UTF-8, as a file for a spreadsheet does.
+    pub has_mark: bool,
     /// Tells it from other contents.
     pub digest: String,
     /// After decompression.
@@ -81,7 +83,8 @@ pub fn looked_over(path: &Path) -> anyhow::Result<Contents> {
         input.consume(length);
     }
     let plain = if is_utf8 && left.is_empty() { UTF_8 } else { legacy };
-    Ok(Contents { bytes, encoding: encoding.unwrap_or(plain), digest: format!("{:032x}", hash.digest128()) })
+    let (has_mark, digest) = (encoding == Some(UTF_8), format!("{:032x}", hash.digest128()));
+    Ok(Contents { bytes, encoding: encoding.unwrap_or(plain), has_mark, digest })
 }
 
 /// A few accents and degree signs are too little for statistics. Whole words outside of ASCII show another script.

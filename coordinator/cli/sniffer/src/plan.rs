@@ -160,7 +160,8 @@ impl Plan {
     pub fn rows(&self) -> anyhow::Result<Rows<'_>> {
         let reader: Box<dyn Reader> = match &self.format {
             Format::Text(layout) => {
-                Box::new(text_rows::Rows::new(self.source.text()?, layout, self.options.odd_lines)?)
+                let has_guards = self.source.contents.has_mark;
+                Box::new(text_rows::Rows::new(self.source.text()?, layout, self.options.odd_lines, has_guards)?)
             }
             Format::Objects(members) => Box::new(objects::Rows::new(self.source.text()?, members)),
             Format::Parquet => Box::new(parquet::Rows::new(&self.source.path)?),
@@ -249,7 +250,7 @@ impl Plan {
             }
             for row in held.drain(..) {
                 for (at, profile) in profiles.iter_mut().enumerate() {
-                    profile.is_marked_as_text |= is_text && row.value(at).is_some();
+                    profile.is_marked_as_text |= is_text && row.value(at).is_some_and(|value| !value.is_empty());
                     profile.note(row.line, row.get(at));
                 }
                 count += 1;

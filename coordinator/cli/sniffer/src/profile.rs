@@ -1,6 +1,7 @@
 //! What a column holds. All of its values are looked at before any is written: so one that does not fit is found before there
 //! is anything to roll back, and `01/02/2026` is a day in February only if some other value says so.
 
+use crate::codes::Spelling;
 use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time, is_status};
 use crate::names::{has_word, is_among, listed};
 use crate::number::{self, Decimal};
@@ -30,7 +31,6 @@ struct Numbers {
     has_doubtful: bool,
     /// Some value has a mark and can be nothing else.
     has_sure: bool,
-    has_padded: bool,
     min: f64,
     max: f64,
     sum: f64,
@@ -76,6 +76,9 @@ pub struct Profile {
     /// One of them is `M`, which is a size or a code unless the file is a time series.
     has_letter: bool,
     booleans: u64,
+    /// How often `t` and `f` came, which PostgreSQL writes for booleans.
+    initials: [u64; 2],
+    spelling: Spelling,
     /// Among numbers, these values are missing too.
     statuses: Words,
     /// The values that are neither numbers nor statuses.
@@ -130,6 +133,9 @@ impl Profile {
         }
         self.values += 1;
         self.booleans += u64::from(is_boolean(field));
+        for (count, initial) in self.initials.iter_mut().zip(["t", "f"]) {
+            *count += u64::from(field == initial);
+        }
         let fits = [self.note_number(field), is_missing_time(field) || self.times.note(field)];
         // A column of text need not be searched to its end.
         let is_status = !fits[0] && self.words.total < 1000 && is_status(field);
@@ -172,13 +178,15 @@ impl Profile {
             }
             (tally.min, tally.max) =
                 if tally.valid == 0 { (value, value) } else { (tally.min.min(value), tally.max.max(value)) };
+            if !is_number {
+                self.spelling.note(field, &number);
+            }
             is_number = true;
             tally.valid += 1;
             tally.sum += value;
             tally.fractions += u64::from(!number.is_whole);
             tally.digits_max = tally.digits_max.max(number.digits);
             tally.precision = tally.precision.union(Precision::of(&number, value));
-            tally.has_padded |= number.is_padded;
             tally.has_doubtful |= number.is_doubtful;
             tally.has_sure |= !number.is_doubtful && plain.contains([',', '.']);
         }
@@ -217,10 +225,10 @@ impl Profile {
         let (kind, detected) = self.kind(hints)?;
         let (name, sql_type) = (hints.around.name.to_owned(), hints.sql_type.unwrap_or(detected).to_owned());
         let is_declared_text = kind == Kind::Text && hints.sql_type.is_some();
-        let remarks = if is_declared_text { Vec::new() } else { self.remarks(&kind) };
+        let remarks = if is_declared_text { Vec::new() } else { self.remarks(&kind, &name) };
         let detected_type = match is_declared_text {
             true => self.kind(&Hints { sql_type: None, ..*hints }).map_or(detected, |(_, ty)| ty),
-            false if matches!(kind, Kind::Number { .. }) && self.is_code() => "text",
+            false if matches!(kind, Kind::Number { .. }) && self.is_code(&name) => "text",
             false => detected,
         };
         let precision = match kind {
@@ -271,7 +279,7 @@ impl Profile {
         if is("text varchar character char") || self.values == 0 && hints.sql_type.is_none() {
             return Ok((Kind::Text, "text"));
         }
-        if is("bool boolean") || self.values == 0 || self.booleans == self.values && hints.sql_type.is_none() {
+        if is("bool boolean") || self.values == 0 || self.are_booleans(name) && hints.sql_type.is_none() {
             return Ok((Kind::Bool, "boolean"));
         }
         if is(NUMBER_TYPES) {
@@ -307,7 +315,12 @@ impl Profile {
         if has_states || self.has_unclear_letters(name) {
             return Ok((Kind::Text, "text"));
         }
-        if let Some(number) = self.number(hints)?.filter(|_| !self.is_code()) {
+        if let Some(number) = self.number(hints)?.filter(|_| !self.is_code(name)) {
+            if let Some((short, long)) = self.spelling.twins().filter(|_| !self.has_points) {
+                bail!(
+                    "are {short} and {long} the same number? Say --type {name}=float8 if they are, or else --text {name}"
+                );
+            }
             return Ok(number);
         }
         // A word among numbers is a mistake, not a reason to take all of them for text.
@@ -316,7 +329,7 @@ impl Profile {
             if valid >= 3
                 && misfits > 0
                 && (misfits == 1 || misfits * 1000 <= self.values * MISFITS_PER_MILLE)
-                && !self.is_code()
+                && !self.is_code(name)
             {
                 bail!(self.misfit(which, name));
             }
@@ -340,9 +353,16 @@ impl Profile {
         self.is_abbreviated && !is_clear
     }
 
-    /// Postal codes and the like would lose their zeros as numbers.
-    fn is_code(&self) -> bool {
-        self.numbers.iter().all(|tally| (tally.has_padded || self.is_marked_as_text) && tally.fractions == 0)
+    /// A number of JSON is a number whatever its name is.
+    fn is_code(&self, name: &str) -> bool {
+        self.spelling.is_code(if self.has_points { "" } else { name }, self.is_marked_as_text)
+    }
+
+    /// By itself, `t` may be a unit and `f` a sex.
+    fn are_booleans(&self, name: &str) -> bool {
+        let [trues, falses] = self.initials;
+        let is_clear = trues > 0 && falses > 0 && !self.has_letter || has_word(name, "is has");
+        self.booleans == self.values || trues + falses == self.values && is_clear
     }
 
     fn valid_counts(&self) -> [u64; 2] {
@@ -387,7 +407,7 @@ impl Profile {
         Ok(Some((Kind::Number { decimal, has_prefixes: self.has_prefixes }, ty)))
     }
 
-    fn remarks(&self, kind: &Kind) -> Vec<String> {
+    fn remarks(&self, kind: &Kind, name: &str) -> Vec<String> {
         let mut remarks = Vec::new();
         match kind {
             Kind::Time(form) => remarks.push(form.described()),
@@ -409,7 +429,7 @@ impl Profile {
                 remarks
                     .extend(sentinel.map(|value| format!("if {value} stands for a missing value, say --null {value}")));
             }
-            Kind::Text if self.is_code() && !self.fitting().is_empty() => {
+            Kind::Text if self.is_code(name) && !self.fitting().is_empty() => {
                 remarks.push("keeps its digits as they are; --type makes it a number".to_owned())
             }
             Kind::Text if self.is_abbreviated && !self.fitting().is_empty() => {

@@ -1,6 +1,7 @@
 //! Records, and those of a text with separators, as people and spreadsheets write them: fields with or without quotes, spaces
 //! around them, all three line ends.
 
+use crate::guard::unguarded;
 use crate::names::is_among;
 use anyhow::bail;
 use std::io::BufRead;
@@ -185,6 +186,10 @@ pub struct Records<R> {
     line: u64,
     /// The last line end was a carriage return: a line feed behind it belongs to it.
     after_return: bool,
+    /// Fields may have the apostrophe of `guard`.
+    pub has_guards: bool,
+    /// How many such apostrophes were removed.
+    pub guards_count: u64,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -200,7 +205,7 @@ enum At {
 impl<R: BufRead> Records<R> {
     /// `line`: of the first record.
     pub fn new(input: R, separator: u8, line: u64) -> Records<R> {
-        Records { input, separator, line, after_return: false }
+        Records { input, separator, line, after_return: false, has_guards: false, guards_count: 0 }
     }
 
     /// That of the next record.
@@ -241,7 +246,7 @@ impl<R: BufRead> Records<R> {
                     bail!("line {}: a quote is not closed", record.line);
                 }
                 if any && !(has_spaces && at == At::Start) {
-                    finish(&mut record, &mut field, at)?;
+                    self.finish(&mut record, &mut field, at)?;
                 }
                 return Ok(any.then_some(record));
             };
@@ -278,7 +283,7 @@ impl<R: BufRead> Records<R> {
                 (_, b'\n') => {
                     self.line += 1;
                     if !(has_spaces && at == At::Start) {
-                        finish(&mut record, &mut field, at)?;
+                        self.finish(&mut record, &mut field, at)?;
                     }
                     return Ok(Some(record));
                 }
@@ -290,7 +295,7 @@ impl<R: BufRead> Records<R> {
                     At::Start
                 }
                 (_, byte) if byte == self.separator || has_spaces && byte == b'\t' => {
-                    finish(&mut record, &mut field, at)?;
+                    self.finish(&mut record, &mut field, at)?;
                     At::Start
                 }
                 (At::Quote, b' ' | b'\t') => At::Quote,
@@ -325,21 +330,30 @@ impl<R: BufRead> Records<R> {
             }
         }
     }
-}
 
-fn finish(record: &mut Record, field: &mut Vec<u8>, at: At) -> anyhow::Result<()> {
-    let text = std::str::from_utf8(field)?;
-    let quoted = at == At::Quote;
-    // Exports of fixed width fill up with NULs.
-    let is_filling = |c: char| c.is_whitespace() || c == '\0' || c == '\u{feff}';
-    let text = if quoted { text.trim_end_matches('\0') } else { text.trim_matches(is_filling) };
-    // Exports wrap a long number as a formula, so that spreadsheets do not round it.
-    match text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.contains('"')) {
-        Some(inner) => record.push_value(Some(inner).filter(|inner| !inner.is_empty())),
-        None => record.push(text),
+    fn finish(&mut self, record: &mut Record, field: &mut Vec<u8>, at: At) -> anyhow::Result<()> {
+        let text = std::str::from_utf8(field)?;
+        let is_quoted = at == At::Quote;
+        // Exports of fixed width fill up with NULs.
+        let is_filling = |c: char| c.is_whitespace() || c == '\0' || c == '\u{feff}';
+        let text = if is_quoted { text.trim_end_matches('\0') } else { text.trim_matches(is_filling) };
+        // Exports wrap a long number as a formula, so that spreadsheets do not round it.
+        let wrapped =
+            text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).filter(|inner| !inner.contains('"'));
+        if let Some(inner) = unguarded(text, is_quoted).filter(|_| self.has_guards) {
+            self.guards_count += 1;
+            record.push_value(Some(inner));
+        } else if let Some(inner) = wrapped {
+            record.push_value(Some(inner).filter(|inner| !inner.is_empty()));
+        } else if is_quoted && text.is_empty() {
+            // As in COPY, the quotes tell an empty text from NULL.
+            record.push_value(Some(text));
+        } else {
+            record.push(text);
+        }
+        field.clear();
+        Ok(())
     }
-    field.clear();
-    Ok(())
 }
 
 #[cfg(test)]

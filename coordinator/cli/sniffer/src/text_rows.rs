@@ -29,8 +29,9 @@ pub struct Rows<R> {
 }
 
 impl<R: BufRead> Rows<R> {
-    pub fn new(input: R, layout: &Layout, odd_lines: Option<OddLines>) -> anyhow::Result<Rows<R>> {
+    pub fn new(input: R, layout: &Layout, odd_lines: Option<OddLines>, has_guards: bool) -> anyhow::Result<Rows<R>> {
         let mut records = Records::new(input, layout.separator, 1);
+        records.has_guards = has_guards;
         records.skip_to(layout.first_line)?;
         Ok(Rows {
             records,
@@ -189,7 +190,10 @@ impl<R: BufRead> Reader for Rows<R> {
     }
 
     fn notes(&self) -> Vec<String> {
-        self.skipped.note("no row").into_iter().chain(self.below.clone()).collect()
+        let count = self.records.guards_count;
+        let guards =
+            (count > 0).then(|| format!("{count} values lose the apostrophe that guarded them from a spreadsheet"));
+        self.skipped.note("no row").into_iter().chain(self.below.clone()).chain(guards).collect()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::plan::{Format, Plan};
 use crate::profile::Profile;
 use crate::time::moment::{SECOND_US, time_of_day};
 use crate::time::{Start, is_zone_name};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 
 const HALF_HOUR_US: i64 = 1800 * SECOND_US;
 
@@ -19,13 +19,13 @@ impl Plan {
         profiles: &[Profile],
     ) -> anyhow::Result<Option<usize>> {
         for column in &self.columns {
-            let warning = self.twin_with_zone(column).map(|twin| {
-                format!(
-                    "warning: {} is hours apart from {}, and may be local time; --time-zone names its zone",
-                    column.name, twin.name
-                )
-            });
-            self.notes.extend(warning);
+            if let Some(twin) = self.twin_with_zone(column) {
+                bail!(
+                    "{} is hours apart from {}, and may be local time. Say --time-zone with its zone, or with UTC",
+                    column.name,
+                    twin.name
+                );
+            }
         }
         if self.columns.iter().filter_map(|column| column.timeline.as_ref()).all(|own| own.has_assumed_zone())
             && self.columns.iter().any(|own| own.timeline.is_some())
@@ -50,7 +50,6 @@ impl Plan {
                 is_constant,
                 is_bookkeeping(&column.name) && !column.name.contains("creat"),
                 column.sql_type == "date",
-                self.twin_with_zone(column).is_some(),
                 !["time", "timestamp"].contains(&column.name.as_str()),
                 self.columns
                     .iter()

@@ -122,6 +122,11 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
                 "no columns of values were found, and line {line} does not look like names. Say --separator, or --header-line {line} if it has the names, or --header-line 0 if it is a row"
             );
         }
+        if header.is_some_and(|at| table.may_be_row_of_texts(at)) {
+            bail!(
+                "all lines are text, and line {line} may be a row instead of the header. Say --header-line with the line of the names, or 0 if there is none. For a single column, also say --separator tab"
+            );
+        }
         layout
             .notes
             .push("the header is a guess, because all lines are text; --header-line 0 makes it a row".to_owned());
@@ -236,6 +241,24 @@ impl<'a> Table<'a> {
             && (row.record.len(), row.record.line) == (self.split.width, header.record.last_line() + 1)
             && row.record.get(0).starts_with(|c: char| !c.is_numeric())
             && !row.record.fields().any(is_heading)
+    }
+
+    /// Whether the likeliest header of a table of texts has a value of the rows, is built as the next line is, or follows a line
+    /// that could name a single column.
+    fn may_be_row_of_texts(&self, at: usize) -> bool {
+        let (above, below) = self.split.lines.split_at(at);
+        let [header, rows @ ..] = below else { return false };
+        let pattern = |field: &str| field.split(char::is_numeric).collect::<String>();
+        let is_value = |(place, name): (usize, &str)| {
+            let (bare, mut others) = (pattern(name), rows.iter().filter(|row| row.text != header.text));
+            !name.is_empty() && others.any(|row| row.record.get(place) == name)
+                || bare != name && rows.first().is_some_and(|row| pattern(row.record.get(place)) == bare)
+        };
+        header.record.fields().enumerate().any(is_value)
+            || matches!(above, [only] if only.record.len() == 1
+                && !only.record.is_comment()
+                && !only.text.contains("sep=")
+                && only.record.last_line() + 1 == header.record.line)
     }
 
     /// Its place among the lines.

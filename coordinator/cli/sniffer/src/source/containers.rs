@@ -203,6 +203,7 @@ fn visit_cells(
 fn field(cell: &Data) -> String {
     match cell {
         Data::Empty | Data::Error(_) => String::new(),
+        Data::String(text) if text.is_empty() => String::new(),
         Data::Float(value) => {
             // A spreadsheet shows 15 digits. A fourth decimal says that the point does not separate thousands.
             let shown = format!("{value:.14e}")

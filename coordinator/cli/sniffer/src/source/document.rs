@@ -299,8 +299,8 @@ impl<'a> Search<'a> {
                 self.add(place, Shape { lists, ..Shape::default() });
             }
         }
-        // By the rest of their paths and their columns.
-        let mut alike = BTreeMap::<(String, Vec<String>), Vec<(&str, usize)>>::new();
+        // Members are alike if the rest of their paths and their columns are the same. Sums of days are not like readings with clocks.
+        let mut alike = BTreeMap::<(String, Vec<String>, bool), Vec<(&str, usize)>>::new();
         for (name, value) in &members {
             let (inner, start) = (place.member(name), self.candidates.len());
             self.members.entry(inner.path.clone()).or_default();
@@ -316,15 +316,18 @@ impl<'a> Search<'a> {
                 .skip(start)
                 .filter(|(_, found)| !found.place.path.contains('*') && found.shape.has_times())
             {
-                let columns = found.shape.row(0).into_iter().map(|(name, _)| name).collect();
-                alike.entry((found.place.path[inner.path.len()..].to_owned(), columns)).or_default().push((name, at));
+                let (row, rest) = (found.shape.row(0), found.place.path[inner.path.len()..].to_owned());
+                let mut times = row.iter().filter_map(|(_, value)| moment::in_any_order(&string(value)));
+                let has_days = times.next().is_some_and(|time| !time.has_time);
+                let columns = row.iter().map(|(name, _)| name.clone()).collect();
+                alike.entry((rest, columns, has_days)).or_default().push((name, at));
             }
         }
         // Only one group can have a path, and within an array some series might lack its twin.
         let groups = alike
             .iter()
             .filter(|(_, group)| place.labels.is_empty() && group.iter().any(|(name, _)| *name != group[0].0));
-        if let Some(((rest, _), group)) =
+        if let Some(((rest, ..), group)) =
             groups.max_by_key(|(_, group)| group.iter().map(|(_, at)| self.candidates[*at].shape.len()).sum::<usize>())
         {
             for (name, at) in group {

@@ -5,6 +5,7 @@
 
 use super::form::Form;
 use super::moment::{DAY_US, Moment, Offset, SECOND_US, century_warning};
+use super::summer_time::Jumps;
 use super::zone::Zone;
 use crate::options::{ReadOptions, Side};
 use anyhow::{Context, bail};
@@ -30,7 +31,7 @@ pub struct Timeline {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Local {
+pub(super) enum Local {
     Plain,
     Repeated,
     /// The first time after the repeated hour. Meters also write it for the end of the first pass.
@@ -39,7 +40,7 @@ enum Local {
 }
 
 /// With the offsets before and after the change, which are the same for a plain time.
-fn classify(zone: &TimeZone, local_us: i64) -> (Local, i32, i32) {
+pub(super) fn classify(zone: &TimeZone, local_us: i64) -> (Local, i32, i32) {
     let (before, after) = (zone.offset_at_utc(local_us - DAY_US), zone.offset_at_utc(local_us + DAY_US));
     let holds = |offset: i32, local_us: i64| zone.offset_at_utc(local_us - i64::from(offset) * SECOND_US) == offset;
     if before == after {
@@ -114,6 +115,7 @@ pub struct Survey<'a> {
     previous: Option<Group>,
     run: Vec<Group>,
     has_offsets: bool,
+    jumps: Jumps,
 }
 
 impl<'a> Survey<'a> {
@@ -128,7 +130,8 @@ impl<'a> Survey<'a> {
             notes: Vec::new(),
             century_warning: None,
         };
-        Survey { timeline, options, zone_texts, current: None, previous: None, run: Vec::new(), has_offsets: false }
+        let (run, jumps) = (Vec::new(), Jumps::default());
+        Survey { timeline, options, zone_texts, current: None, previous: None, run, has_offsets: false, jumps }
     }
 
     /// Keeps a column in UTC if its header says so. `--time-zone` is then meant for the file's other times.
@@ -184,12 +187,24 @@ impl<'a> Survey<'a> {
                 "only some of its times have an offset. Say --time-zone for the others, and also --zone-column if a column has the offsets"
             );
         }
+        if let Some((line, zone)) = self.jumps.line().zip(self.timeline.zone.as_ref())
+            && matches!(zone.rules, TimeZone::Fixed(_))
+            && self.options.time_zone.is_none()
+        {
+            bail!(
+                "its clock seems to follow summer time, which {} lacks: in line {line}, it jumps by an hour just when clocks \
+                 were changed. Say --time-zone with a name such as Europe/Berlin, or with an offset such as +01:00 if the jump \
+                 has another cause",
+                zone.name
+            );
+        }
         self.timeline.before_change.sort_by_key(|rows| rows.start);
         Ok(self.timeline)
     }
 
     fn advance(&mut self, next: Option<Group>) -> anyhow::Result<()> {
         let Some(group) = std::mem::replace(&mut self.current, next) else { return Ok(()) };
+        self.jumps.note(group.local_us, group.rows.end - group.rows.start, group.line);
         let is_in_run = matches!(group.kind, Local::Repeated | Local::Edge);
         if !is_in_run || self.run.last().is_some_and(|last| (last.local_us - group.local_us).abs() > DAY_US) {
             self.end_run(Some(&group))?;

@@ -110,7 +110,10 @@ pub async fn run(args: Export) -> anyhow::Result<()> {
             Event::CopyData(data) => {
                 has_formula = has_formula || (format == Format::Csv && !args.is_stdout() && text::has_formula(&data));
                 advance(data.len());
-                out.write_all(&data)?;
+                match format {
+                    Format::Csv => text::write_csv(&data, &mut out)?,
+                    _ => out.write_all(&data)?,
+                }
             }
             Event::Done(tag) if !is_converted => rows = tag.trim_start_matches("COPY ").parse::<u64>()?,
             Event::Columns(columns) => encoder = Some(new_encoder(format, columns, &mut out)?),

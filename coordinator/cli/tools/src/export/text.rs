@@ -6,6 +6,7 @@ use super::{Encoder, Target};
 use crate::client::connection::{Column, Row};
 use crate::client::values::json_string;
 use anyhow::ensure;
+use sniffer::{needs_guard, starts_formula};
 use std::io::Write;
 use tokio_postgres::types::Type;
 
@@ -90,22 +91,38 @@ impl Encoder for SpreadsheetCsv {
 
 /// It is always quoted, because a spreadsheet may also split at semicolons and tabs.
 fn guarded(text: &str) -> String {
-    let is_converted = starts_formula(text) || text.trim_start().starts_with(|c: char| c.is_ascii_digit() || c == '.');
-    format!("\"{}{}\"", if is_converted { "'" } else { "" }, text.replace('"', "\"\""))
+    format!("\"{}{}\"", if needs_guard(text) { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
-fn starts_formula(text: &str) -> bool {
-    text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+/// The fields of a row of CSV as they are written.
+fn fields(row: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut is_quoted = false;
+    row.strip_suffix(b"\n").unwrap_or(row).split(move |byte| {
+        is_quoted ^= *byte == b'"';
+        *byte == b',' && !is_quoted
+    })
 }
 
 /// Whether a spreadsheet would take a field in this row of CSV for a formula.
 pub fn has_formula(row: &[u8]) -> bool {
-    let mut is_quoted = false;
-    let fields = row.split(|byte| {
-        is_quoted ^= *byte == b'"';
-        *byte == b',' && !is_quoted
-    });
     let mut texts =
-        fields.filter(|field| !field.first().is_some_and(u8::is_ascii_alphanumeric)).flat_map(str::from_utf8);
+        fields(row).filter(|field| !field.first().is_some_and(u8::is_ascii_alphanumeric)).flat_map(str::from_utf8);
     texts.any(|text| starts_formula(text.trim_start_matches('"')) && text.trim_end().parse::<f64>().is_err())
+}
+
+/// Writes a row of COPY's CSV. A field that begins or ends with a blank gets quotes, because `import` and other readers trim it otherwise.
+pub fn write_csv(row: &[u8], out: &mut Target) -> std::io::Result<()> {
+    let is_padded = |field: &[u8]| {
+        ![field.first(), field.last()].into_iter().flatten().all(u8::is_ascii_graphic)
+            && str::from_utf8(field).is_ok_and(|text| text.trim() != text)
+    };
+    if !fields(row).any(is_padded) {
+        return out.write_all(row);
+    }
+    let quoted = fields(row).map(|field| match is_padded(field) {
+        true => [&b"\""[..], field, &b"\""[..]].concat(),
+        false => field.to_vec(),
+    });
+    out.write_all(&quoted.collect::<Vec<Vec<u8>>>().join(&b','))?;
+    out.write_all(b"\n")
 }
