@@ -66,10 +66,11 @@ async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_imp
     assert_eq!(it.rows().await, "1,a,0.5 1,b,0.5 2,,1.5 2,,1.5 2,,1.5 3,a, 3,b,");
 
     it.session.run("DELETE FROM t WHERE v IS DISTINCT FROM 0.5").await;
-    it.loads(ADMIN, "1,b,0.5 3,b,", "", "was loaded before");
-    it.loads(ADMIN, "1,b,0.5 3,b,", "--duplicates skip", "1 rows loaded");
+    it.loads(ADMIN, "1,b,0.5 3,b,", "", "1 rows loaded");
+    it.loads(ADMIN, "1,b,0.5 3,b,", "", "0 rows loaded");
     it.loads(ADMIN, "1,b,0.5", "--duplicates add", "1 rows loaded");
-    it.loads(ADMIN, "1,a,2.5", "", "If they are corrections");
+    it.stops(ADMIN, "1,a,2.5", "", "--key time,sensor --duplicates replace");
+    it.loads(ADMIN, "1,a,2.5", "--duplicates add", "1 rows loaded");
     assert_eq!(it.rows().await, "1,a,0.5 1,a,2.5 1,b,0.5 1,b,0.5 3,b,");
     it.stops(ADMIN, "1,a,2.5", "--key time --duplicates replace", "does not tell apart");
     it.loads(ADMIN, "1,a,2.5", "--key time,sensor --duplicates replace", "1 replaced");
@@ -78,6 +79,42 @@ async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_imp
     it.session.run("ALTER TABLE t ADD unit text").await;
     let said = it.import(ADMIN, &[file("1,a,2.5,kW").replace(",v", ",v,unit")], "").unwrap_err();
     assert!(said.contains("--key time,sensor --duplicates replace"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_file_is_loaded_again_as_far_as_its_rows_are_gone() {
+    let (it, rows) = (Importer::start().await, "1,a,1 2,a,2 3,a,3");
+    it.loads(ADMIN, rows, "--create", "3 rows loaded");
+    for (statement, flags, loaded) in [
+        ("TRUNCATE t", "", "3 rows loaded"),
+        ("DELETE FROM t WHERE v <> 2", "", "2 rows loaded"),
+        ("DELETE FROM t WHERE v = 2", "--duplicates add", "1 rows loaded"),
+        (format!("DROP TABLE t; {TABLE}").as_str(), "", "3 rows loaded"),
+    ] {
+        it.session.run(statement).await;
+        it.loads(ADMIN, rows, flags, loaded);
+        assert_eq!(it.rows().await, rows);
+    }
+    it.stops(ADMIN, rows, "--time-zone +01:00", "with other columns or values");
+
+    // The import cannot recognize what a trigger has changed, but it sees an empty table.
+    let trigger = "CREATE FUNCTION shout() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.sensor := upper(NEW.sensor); RETURN NEW; END';
+        CREATE TRIGGER shout BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION shout(); TRUNCATE t";
+    it.session.run(trigger).await;
+    it.loads(ADMIN, rows, "", "3 rows loaded");
+    let said = it.import(ADMIN, &[file(rows), file("4,a,4")], "").unwrap_err();
+    assert!(said.contains("its rows may be gone"), "{said}");
+    assert_eq!(it.rows().await, "1,A,1 2,A,2 3,A,3 4,A,4");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_file_that_corrects_every_value_and_its_status_stops_the_import() {
+    let it = Importer::start().await;
+    let with_status = |rows: &str| [file(rows).replace(",v", ",v,status")];
+    it.import(ADMIN, &with_status("1,a,1.1,estimated 2,a,2.1,estimated"), "--create").unwrap();
+    let said = it.import(ADMIN, &with_status("1,a,1.5,final 2,a,2.5,final"), "").unwrap_err();
+    assert!(said.contains("--key time,sensor --duplicates replace"), "{said}");
+    assert_eq!(it.rows().await, "1,a,1.1 2,a,2.1");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -69,6 +69,7 @@ async fn a_declared_type_and_a_stored_text_stay_and_the_remedy_works() {
     }
     import(&cluster, "1=10", "--create").unwrap();
     assert!(import(&cluster, "2=007", "--dry-run").unwrap().contains("--text v"));
+    assert!(import(&cluster, "2=007", "").unwrap_err().contains("--text v"));
     import(&cluster, "2=007", "--text v").unwrap();
     assert_eq!(stored(&session).await, "text: 10 007");
     session.run("DROP TABLE t").await;
@@ -77,6 +78,19 @@ async fn a_declared_type_and_a_stored_text_stay_and_the_remedy_works() {
     assert!(import(&cluster, "2=9.5", "").unwrap().contains("compared as text"));
     assert!(!import(&cluster, "3=1.50", "--text v").unwrap().contains("warning"));
     assert_eq!(stored(&session).await, "text: 007 9.5 1.50");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_column_of_dates_takes_midnight_but_no_other_time_of_day() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    import(&cluster, "1=2026-03-14", "--create").unwrap();
+    import(&cluster, "2=2026-03-15T00:00", "").unwrap();
+    let said = import(&cluster, "3=2026-03-16T06:00", "").unwrap_err();
+    assert_eq!(stored(&session).await, "date: 2026-03-14 2026-03-15");
+    session.run(said.split_once("run: ").unwrap().1.split_once(" [22P02]").unwrap().0).await;
+    import(&cluster, "3=2026-03-16T06:00", "").unwrap();
+    assert!(stored(&session).await.ends_with("2026-03-15 00:00:00+00 2026-03-16 06:00:00+00"));
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -20,7 +20,7 @@ impl Fit {
     /// Afterwards, the plans read their files as the changed table needs them. Blocks.
     ///
     /// # Errors
-    /// For a column that the table lacks, and 22P02 for a fraction in a column of integers that must stay so.
+    /// For a column that the table lacks, and 22P02 for values that a type would cut short, if it must stay.
     pub fn of(table: &Table, existing: &Existing, plans: &mut [Plan], options: &ReadOptions) -> anyhow::Result<Fit> {
         plans.iter().try_for_each(|plan| check_columns(plan, &existing.columns))?;
         let (mut fit, mut columns, mut is_outdated) = (Fit::default(), existing.columns.clone(), false);
@@ -32,6 +32,10 @@ impl Fit {
             let is_kept = column.is_type_stated && column.sql_type == from;
             // Files were read without this column's type, so each may have given it another.
             is_outdated |= was_empty;
+            if !column.is_type_stated && !was_empty {
+                let is_inferred = existing.inferred.contains(&name);
+                plans.iter().try_for_each(|plan| check_losses(plan, table, &name, &from, is_inferred))?;
+            }
             if to == from {
                 fit.warnings.extend(warning(table, &column, &from));
             } else if existing.inferred.contains(&name) && !is_kept {
@@ -79,29 +83,55 @@ fn warning(table: &Table, column: &Column, ty: &str) -> Option<String> {
         _ if detected == "text" && column.precision.is_some() => Some(format!(
             "warning: the column \"{name}\" is {ty}, so codes such as 007 are stored as numbers. Say --type '{name}={ty}' if that is meant, or else --text {name}\n"
         )),
-        "date" if detected == "timestamptz" => Some(format!(
-            "warning: the column \"{name}\" is date, so the times of day are left out. Say --type {name}=date if that is \
-             meant, or else import into a new table with --create --type {name}=timestamptz\n"
-        )),
         _ => None,
     }
+}
+
+/// The server would take these values, but drop a part of them. A type of numbers that the user has chosen may drop a spelling.
+fn check_losses(plan: &Plan, table: &Table, name: &str, ty: &str, is_inferred: bool) -> anyhow::Result<()> {
+    let Some(column) = plan.columns.iter().find(|own| own.name == name) else { return Ok(()) };
+    if is_inferred && column.detected_type == "text" && column.precision.is_some() {
+        let text = format!(
+            "{}: the column \"{name}\" is {ty}, so codes such as 007 would be stored as numbers. Nothing was loaded. \
+             Say --type '{name}={ty}' if that is meant, or else --text {name}",
+            plan.source.label
+        );
+        bail!(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, text));
+    }
+    if ty != "date" || column.detected_type == "date" {
+        return Ok(());
+    }
+    let problem = format!(
+        "would lose its time of day in the column \"{name}\", whose type is date. Nothing was loaded. Say --type {name}=date \
+         if that is meant. Otherwise the table's owner can run: ALTER TABLE {} ALTER {} TYPE timestamptz",
+        table.sql(),
+        quoted(name)
+    );
+    let has_clock = |value: &str| {
+        let clock = value.split_once([' ', 'T']).and_then(|(_, rest)| rest.split(['+', '-']).next());
+        clock.is_some_and(|clock| clock.contains(|c: char| matches!(c, '1'..='9')))
+    };
+    refuse_values(plan, column, has_clock, &problem)
 }
 
 /// The server would refuse such a value too, but without a remedy and after the rows before it.
 fn check_integers(plan: &Plan, table: &Table, name: &str, from: &str, to: &str) -> anyhow::Result<()> {
     let Some(column) = plan.columns.iter().find(|own| own.name == name) else { return Ok(()) };
+    let problem = format!(
+        "does not fit the column \"{name}\", whose type {from} this import may not change. \
+         Nothing was loaded. The table's owner can run: ALTER TABLE {} ALTER {} TYPE {to}",
+        table.sql(),
+        quoted(name)
+    );
+    refuse_values(plan, column, |value| value.parse::<i128>().is_err(), &problem)
+}
+
+/// Fails at the column's first value that is unfit.
+fn refuse_values(plan: &Plan, column: &Column, is_unfit: impl Fn(&str) -> bool, problem: &str) -> anyhow::Result<()> {
     for row in plan.rows()? {
         let row = row?;
-        if let Some(value) = column.value_in(&row)?.filter(|value| value.parse::<i128>().is_err()) {
-            let text = format!(
-                "{}: {} {}: {value} does not fit the column \"{name}\", whose type {from} this import may not change. \
-                 Nothing was loaded. The table's owner can run: ALTER TABLE {} ALTER {} TYPE {to}",
-                plan.source.label,
-                plan.line(),
-                row.line,
-                table.sql(),
-                quoted(name)
-            );
+        if let Some(value) = column.value_in(&row)?.filter(|value| is_unfit(value)) {
+            let text = format!("{}: {} {}: {value} {problem}", plan.source.label, plan.line(), row.line);
             bail!(SqlError::new(SqlState::INVALID_TEXT_REPRESENTATION, text));
         }
     }

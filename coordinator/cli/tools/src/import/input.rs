@@ -8,6 +8,7 @@ use sniffer::{Plan, Record};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Of one transaction. The same each time, so that parts have the same numbers.
 pub const PART_ROWS: usize = 20_000;
@@ -27,6 +28,8 @@ pub struct Input {
 pub struct Outline {
     pub label: String,
     pub digest: String,
+    /// A digest of the columns' names and the first row. It tells whether other flags read the same file otherwise.
+    pub reading: u64,
     pub rows_count: u64,
     /// What `Row::line` counts: `line` or `row`.
     pub unit: String,
@@ -66,12 +69,14 @@ impl Input {
 
 impl Outline {
     pub fn of(plan: &Plan) -> Outline {
+        let columns = plan.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
         Outline {
             label: plan.source.label.clone(),
             digest: plan.source.contents.digest.clone(),
+            reading: xxh3_64(serde_json::json!([columns, plan.first_rows(1).ok()]).to_string().as_bytes()),
             rows_count: plan.rows,
             unit: plan.line().to_owned(),
-            columns: plan.columns.iter().map(|column| column.name.clone()).collect(),
+            columns,
             bounds_us: plan.columns.iter().map(|column| column.timeline.as_ref()?.bounds_us).collect(),
         }
     }

@@ -1,14 +1,14 @@
 //! The command's way of loading: several connections at once, each part in a transaction that also notes the part. After an
-//! interruption, the same command leaves out what is noted.
+//! interruption, the same command loads what the table lacks.
 
 use super::connection::{Connection, texts};
 use super::input::{Input, PART_ROWS};
-use super::job::{Destination, Job, LOADED_BEFORE};
+use super::job::{Destination, Job, LOADED_BEFORE, Unchecked};
 use super::notes::WHOLE;
 use super::say;
 use super::write::{BEGIN, Written};
 use crate::client::Login;
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use futures::TryStreamExt;
 use futures::future::try_join_all;
 use proto::{Clock, SystemClock};
@@ -61,13 +61,20 @@ pub async fn load_all(
     }
     // The connection that holds the lock loads too, so the import fails if the lock is lost.
     let clients = std::iter::once(client).chain(&others).collect::<Vec<_>>();
+    let mut unchecked = Vec::new();
     for plan in plans {
         let label = plan.source.label.clone();
-        match destination.plan(&mut client, Input::of(plan, clients.len())).await.context(label.clone())? {
-            Some(job) => say(&format!("{label}: {}\n", load(&clients, job, destination).await.context(label.clone())?)),
-            None => say(&format!("{label}: {LOADED_BEFORE}\n")),
+        match destination.plan(&mut client, Input::of(plan, clients.len())).await {
+            Ok(Some(job)) => {
+                say(&format!("{label}: {}\n", load(&clients, job, destination).await.context(label.clone())?))
+            }
+            Ok(None) => say(&format!("{label}: {LOADED_BEFORE}\n")),
+            // After an interruption, the same command must still reach the later files.
+            Err(error) if error.is::<Unchecked>() => unchecked.push(label),
+            Err(error) => return Err(error.context(label)),
         }
     }
+    ensure!(unchecked.is_empty(), "{}: {}", sniffer::listed(&unchecked), Unchecked);
     Ok(())
 }
 
@@ -83,10 +90,9 @@ async fn load(clients: &[&Client], job: Job, destination: &Destination<'_>) -> a
             if !is_open {
                 client.run(BEGIN).await?;
             }
-            written += writer.write(&mut client, part).await?;
-            if follows_notes {
-                destination.note(&mut client, writer, number, rows_count).await?;
-            }
+            let own = writer.write(&mut client, part).await?;
+            destination.note(&mut client, writer, number, own.added, follows_notes).await?;
+            written += own;
             is_open = !can_resume;
             if can_resume {
                 client.run("COMMIT").await?;
@@ -112,7 +118,7 @@ async fn load(clients: &[&Client], job: Job, destination: &Destination<'_>) -> a
     }
     let (mut written, mut first) = (Written::default(), clients[0]);
     each?.into_iter().for_each(|own| written += own);
-    destination.note(&mut first, writer, WHOLE, rows_count).await?;
+    destination.note(&mut first, writer, WHOLE, written.added, false).await?;
     Ok(written)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! 1. `table` names the table, and defines it if it is new. For an `existing` table, `fit` decides on each `type_change`.
 //!    Each file becomes an `input`.
-//! 2. A `job` asks the `notes` what was loaded of it before, and looks at the `target` as the role sees it.
+//! 2. A `job` looks at the `target` as the role sees it. Where that cannot tell what was loaded before, it asks the `notes`.
 //! 3. `duplicates` compares the input with the stored rows of its `extent`, as the `options` say.
 //! 4. `write` adds and replaces rows, a part at a time.
 //! 5. `spreading` suggests a space column for a new table.
@@ -22,6 +22,7 @@ mod load;
 mod notes;
 mod options;
 mod points;
+mod sorter;
 mod spreading;
 mod table;
 mod target;

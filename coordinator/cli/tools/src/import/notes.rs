@@ -23,6 +23,19 @@ pub const TRUSTS_OWNER: &str = "(owner.rolsuper OR pg_catalog.pg_has_role(owner.
         AND NOT pg_catalog.pg_has_role(other.oid, (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = current_user), 'MEMBER') \
         AND NOT pg_catalog.pg_has_role(other.oid, 'MEMBER'))))";
 
+/// What the notes say about a file.
+#[derive(Default)]
+pub struct Earlier {
+    /// The parts that were loaded, as the file is read now.
+    pub parts: BTreeSet<i64>,
+    /// Some part was loaded, however the file was read.
+    pub is_noted: bool,
+    /// It was loaded only with other columns or values, as other flags give them.
+    pub was_read_otherwise: bool,
+    /// The table took some of its rows. A trigger may send them all elsewhere.
+    pub has_stored: bool,
+}
+
 pub struct Notes {
     /// With its schema, as SQL reads it.
     pub name: String,
@@ -97,20 +110,27 @@ impl Notes {
         self.passed_over.as_ref().map(remark).unwrap_or_default()
     }
 
-    /// The parts of a file that are loaded.
-    pub async fn parts(
+    pub async fn earlier(
         &self,
         connection: &mut dyn Connection,
         table: &Table,
         file: &Outline,
-    ) -> anyhow::Result<BTreeSet<i64>> {
-        let parts =
-            texts::<1>(connection, &format!("SELECT part::text FROM {}", self.about(table, Some(file)))).await?;
-        Ok(parts.iter().filter_map(|[part]| part.parse().ok()).collect())
+    ) -> anyhow::Result<Earlier> {
+        let query = format!("SELECT contents, part::text, (rows > 0)::text FROM {}", self.about(table, Some(file)));
+        let (notes, own) = (texts::<3>(connection, &query).await?, contents_of(file));
+        // Release 0.5 noted only the digest.
+        let same = notes.iter().filter(|[contents, ..]| *contents == own || *contents == file.digest);
+        let parts = same.filter_map(|[_, part, _]| part.parse().ok()).collect::<BTreeSet<i64>>();
+        Ok(Earlier {
+            is_noted: !notes.is_empty(),
+            was_read_otherwise: !notes.is_empty() && parts.is_empty(),
+            has_stored: notes.iter().any(|[.., has_rows]| has_rows == "true"),
+            parts,
+        })
     }
 
     /// # Errors
-    /// 23505 if another import has loaded this part meanwhile.
+    /// 23505 if the note `is_exclusive`, and another import has loaded this part meanwhile.
     pub async fn add(
         &self,
         connection: &mut dyn Connection,
@@ -118,9 +138,10 @@ impl Notes {
         file: &Outline,
         part: i64,
         rows_count: u64,
+        is_exclusive: bool,
     ) -> anyhow::Result<()> {
-        let (name, contents, target) = (&self.name, literal(&file.digest), literal(&table.sql()));
-        let conflicts = if part == WHOLE { " ON CONFLICT DO NOTHING" } else { "" };
+        let (name, contents, target) = (&self.name, literal(&contents_of(file)), literal(&table.sql()));
+        let conflicts = if is_exclusive { "" } else { " ON CONFLICT DO NOTHING" };
         let insert = format!(
             "INSERT INTO {name} (contents, target, part, rows) VALUES ({contents}, {target}, {part}, {rows_count}){conflicts}"
         );
@@ -138,7 +159,12 @@ impl Notes {
     }
 
     fn about(&self, table: &Table, file: Option<&Outline>) -> String {
-        let contents = file.map(|file| format!(" AND contents = {}", literal(&file.digest))).unwrap_or_default();
+        let pattern = file.map(|file| literal(&format!("{}%", file.digest)));
+        let contents = pattern.map(|pattern| format!(" AND contents LIKE {pattern}")).unwrap_or_default();
         format!("{} WHERE target = {}{contents}", self.name, literal(&table.sql()))
     }
+}
+
+fn contents_of(file: &Outline) -> String {
+    format!("{} {:016x}", file.digest, file.reading)
 }

@@ -87,6 +87,18 @@ impl Target {
         places.iter().all(|at| self.columns[*at].is_readable)
     }
 
+    /// Whether the role finds each row that it has written, with the values that it wrote.
+    pub fn shows_written_rows(&self) -> bool {
+        !self.has_policies && !self.has_trigger && self.columns.iter().all(|column| column.is_readable)
+    }
+
+    /// Whether the role can see that the table has no rows.
+    pub async fn is_empty(&self, connection: &mut dyn Connection) -> anyhow::Result<bool> {
+        let can_tell = !self.has_policies && self.columns.iter().any(|column| column.is_readable);
+        let query = format!("SELECT 1::text FROM {} LIMIT 1", self.name);
+        Ok(can_tell && texts::<1>(connection, &query).await?.is_empty())
+    }
+
     /// An item of `FROM` that is called `f` and has these rows, and its parameters. It needs no privilege. Its columns are
     /// `c0`, `c1` and so on, and `n` counts the rows from 1.
     pub fn relation_of(&self, rows: &[Row]) -> (String, Vec<String>) {

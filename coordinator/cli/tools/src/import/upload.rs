@@ -131,7 +131,7 @@ impl Prepared {
                     while let Some(part) = parts.try_next().await? {
                         written += writer.write(connection, part).await.context(label.clone())?;
                     }
-                    destination.note(connection, &writer, WHOLE, writer.outline.rows_count).await?;
+                    destination.note(connection, &writer, WHOLE, written.added, false).await?;
                     self.report += &format!("{remarks}{label}: {written}\n");
                     total += written;
                 }

@@ -40,7 +40,7 @@ pub struct Part {
 pub struct Written {
     pub added: u64,
     pub replaced: u64,
-    /// Those that a unique key has kept out.
+    /// Those that a unique key or a trigger has kept out.
     refused: u64,
 }
 
@@ -55,7 +55,7 @@ impl std::ops::AddAssign for Written {
 impl std::fmt::Display for Written {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} rows loaded", self.added)?;
-        let others = [(self.replaced, "replaced"), (self.refused, "skipped because their key is in the table already")];
+        let others = [(self.replaced, "replaced"), (self.refused, "skipped because of a unique key or a trigger")];
         others.iter().filter(|(count, _)| *count > 0).try_for_each(|(count, what)| write!(f, ", {count} {what}"))
     }
 }
@@ -98,7 +98,7 @@ impl Writer {
         Ok(Written { added, replaced, refused: part.new.len() as u64 - added })
     }
 
-    /// Returns how many rows no unique key has kept out.
+    /// Returns how many rows the table has taken.
     async fn add(&self, connection: &mut dyn Connection, rows: &[Row]) -> anyhow::Result<u64> {
         let into = format!("{} ({})", self.target.name, self.target.list(|_, column| quoted(&column.name)));
         let mut refused = 0;
@@ -108,13 +108,13 @@ impl Writer {
             for rows in batches(rows) {
                 let insert = format!("INSERT INTO {into} OVERRIDING SYSTEM VALUE VALUES {}{conflicts}", values(rows));
                 let count = connection.run(&insert).await.map_err(|error| self.explained(error, rows))?;
-                refused += if self.uses_arbiters { rows.len() as u64 - count } else { 0 };
+                refused += (rows.len() as u64).saturating_sub(count);
             }
         } else if !rows.is_empty() {
             let copied = connection.copy(&format!("COPY {into} FROM STDIN"), copy_text(rows).into()).await;
-            copied.map_err(|error| self.explained(error, rows))?;
+            refused = (rows.len() as u64).saturating_sub(copied.map_err(|error| self.explained(error, rows))?);
         }
-        if refused > 0 && self.action != Some(Action::Skip) {
+        if refused > 0 && self.uses_arbiters && self.action != Some(Action::Skip) {
             let text = format!(
                 "{}: {refused} rows have a key that is in the table already, in rows that this role cannot compare. \
                  Say --duplicates skip to leave them out",

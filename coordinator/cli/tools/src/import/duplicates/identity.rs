@@ -9,6 +9,9 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The values from which a key is guessed.
 const SAMPLE_VALUES: usize = 20_000;
 
+/// A column whose name ends in one of these words describes a reading, and changes when that is corrected.
+const REMARK_WORDS: &str = "status quality qc qualifier flag flags comment comments remark remarks note notes revision";
+
 /// Columns are given by their places in the file.
 pub struct Identity {
     /// That of `--key`, or else the table's.
@@ -16,12 +19,10 @@ pub struct Identity {
     /// In the table's key, NULL differs from NULL, so a row with one has no key. In `--key`, it is a value like any other.
     are_nulls_distinct: bool,
     /// The time and the columns that seem to name the series, or all columns if there is no time. This guess leads to
-    /// warnings, questions and advice, but it never makes two rows the same.
+    /// questions and advice, but it never makes two rows the same.
     likely_key: Vec<usize>,
     /// The likely key tells the first rows of the file apart.
     pub is_likely_unique: bool,
-    /// The file has measurements that the stored rows have too, and others that they all lack.
-    pub has_gained_columns: bool,
 }
 
 impl Identity {
@@ -35,16 +36,12 @@ impl Identity {
         };
         let (are_nulls_distinct, key) = (given.is_none(), given.or_else(|| target.key.clone()));
         let Some(time) = target.time else {
-            return Identity {
-                key,
-                are_nulls_distinct,
-                likely_key: all,
-                is_likely_unique: false,
-                has_gained_columns: false,
-            };
+            return Identity { key, are_nulls_distinct, likely_key: all, is_likely_unique: false };
         };
         let class = |at: usize| target.columns[at].class;
-        let others = all.iter().filter(|at| **at != time && !new_columns.contains(at));
+        let last_word = |at: usize| target.columns[at].name.rsplit('_').next();
+        let is_remark = |at: usize| REMARK_WORDS.split(' ').any(|word| Some(word) == last_word(at));
+        let others = all.iter().filter(|at| **at != time && !new_columns.contains(at) && !is_remark(**at));
         let mut likely_key = vec![time];
         likely_key.extend(others.clone().filter(|at| class(**at) == Class::Label));
         let mut keys_count = distinct(&likely_key);
@@ -62,14 +59,7 @@ impl Identity {
                 keys_count = count;
             }
         }
-        let has_gained_columns = !new_columns.is_empty() && likely_key.len() + new_columns.len() < all.len();
-        Identity {
-            key,
-            are_nulls_distinct,
-            likely_key,
-            is_likely_unique: keys_count == distinct(&all),
-            has_gained_columns,
-        }
+        Identity { key, are_nulls_distinct, likely_key, is_likely_unique: keys_count == distinct(&all) }
     }
 
     /// A stored row is of interest only if it has the values of a row of the file in these columns.

@@ -9,8 +9,8 @@
 //! a verdict:          [ row number × 256 + verdict ]
 //! ```
 
-use super::sorter::{Sorted, Sorter};
 use crate::import::input::part_of;
+use crate::import::sorter::{Sorted, Sorter};
 use std::collections::BTreeSet;
 
 const STORED_LAST: u128 = 1 << 127;

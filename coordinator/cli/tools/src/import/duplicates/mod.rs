@@ -2,19 +2,19 @@
 //!
 //! `identity` says which rows are the same, and `probes` whether the table has any near the file's times.
 //! The server converts the file's values to the table's types, and sends the stored rows
-//! of the file's extent. `matching` pairs the two with a `sorter`. So each side is read once, in whatever order the file is, and
+//! of the file's extent. `matching` pairs the two by sorting them. So each side is read once, in whatever order the file is, and
 //! the role needs no table to stage rows in. The price is 48 bytes of temporary space for each row of either side.
 
 mod identity;
 mod matching;
 mod probes;
-mod sorter;
 
 pub use matching::{Verdict, Verdicts};
 
 use super::connection::{Connection, SqlError};
 use super::extent::Extent;
 use super::input::{Input, batches};
+use super::notes::Earlier;
 use super::options::{Action, LoadOptions};
 use super::target::Target;
 use anyhow::{Context, bail};
@@ -22,8 +22,10 @@ use futures::TryStreamExt;
 use identity::Identity;
 use matching::{Counts, Hashes, Matching};
 use proto::SqlState;
-use std::collections::BTreeSet;
 use tokio::task::block_in_place;
+
+const READ_OTHERWISE: &str = "the file was loaded before with other columns or values, as another --time-zone gives them, so its rows \
+    could be stored twice. Delete those rows first, and say --duplicates skip to load the rows that the table lacks";
 
 #[derive(Default)]
 pub struct Comparison {
@@ -33,11 +35,13 @@ pub struct Comparison {
     pub key: Vec<usize>,
     /// The table may have rows that the role could not compare.
     pub is_partial: bool,
+    /// How many of the file's rows are not new.
+    pub found_count: u64,
     /// Lines for the report.
     pub remarks: Vec<String>,
 }
 
-/// `loaded` has the parts that an interrupted import has left in the table.
+/// The parts of `earlier` are those that an interrupted import has left in the table.
 ///
 /// # Errors
 /// 23505 if the user has to choose, 42501 if the role may not read what the flags need, and the server's.
@@ -46,10 +50,10 @@ pub async fn compare(
     target: &Target,
     input: &Input,
     options: &LoadOptions,
-    loaded: &BTreeSet<i64>,
+    earlier: &Earlier,
     temporary_bytes_max: usize,
 ) -> anyhow::Result<Comparison> {
-    let (action, given) = (options.action(), options.key_in(&input.outline.columns)?);
+    let (action, given, loaded) = (options.action(), options.key_in(&input.outline.columns)?, &earlier.parts);
     if action == Some(Action::Add) {
         return Ok(Comparison::default());
     }
@@ -91,7 +95,10 @@ pub async fn compare(
     if !is_keyless {
         counts.similar = 0;
     }
-    if let Some(question) = question(&counts, target, &identity, action) {
+    let found_count = matching::VERDICTS.into_iter().map(|verdict| counts.of(verdict)).sum::<u64>();
+    let is_misread = earlier.was_read_otherwise && action.is_none() && found_count < input.outline.rows_count;
+    let doubt = question(&counts, target, &identity, action, earlier.is_noted);
+    if let Some(question) = doubt.or_else(|| is_misread.then(|| READ_OTHERWISE.to_owned())) {
         bail!(SqlError::new(SqlState::UNIQUE_VIOLATION, format!("nothing was loaded: {question}")));
     }
     comparison.remarks.extend(remarks(&counts, target, &identity, action));
@@ -109,7 +116,7 @@ pub async fn compare(
     if target.has_trigger {
         comparison.remarks.push("warning: rows that the table's trigger has changed are not recognized".to_owned());
     }
-    Ok(Comparison { verdicts: Some(verdicts), ..comparison })
+    Ok(Comparison { verdicts: Some(verdicts), found_count, ..comparison })
 }
 
 /// Refuses flags that cannot be obeyed, and warns of what the role cannot see.
@@ -145,7 +152,7 @@ fn limits(target: &Target, identity: &Identity, options: &LoadOptions) -> anyhow
         }
     };
     let (is_partial, remarks) = (warning.is_some(), Vec::from_iter(warning.filter(|_| !is_enforced)));
-    Ok(Comparison { verdicts: None, key, is_partial, remarks })
+    Ok(Comparison { verdicts: None, key, is_partial, found_count: 0, remarks })
 }
 
 async fn read_stored(
@@ -170,15 +177,20 @@ async fn read_stored(
     Ok(())
 }
 
-/// Why the import cannot go on without another flag.
-fn question(counts: &Counts, target: &Target, identity: &Identity, action: Option<Action>) -> Option<String> {
+/// Why the import cannot go on without another flag. If the file `is_noted`, equal rows are its own.
+fn question(
+    counts: &Counts,
+    target: &Target,
+    identity: &Identity,
+    action: Option<Action>,
+    is_noted: bool,
+) -> Option<String> {
     let [stored, changed, contradicted, several] =
         [Verdict::Stored, Verdict::Changed, Verdict::Contradicted, Verdict::ReplacesSeveral].map(|it| counts.of(it));
     let (key, similar) = (identity.names(target), counts.similar);
     let has_unknown_values = target.has_other_columns || target.columns.iter().any(|column| !column.is_readable);
     // An overlap is a run of rows with times, on which the file and the table agree. Other rows can be equal by chance.
-    let may_be_chance =
-        identity.key.is_none() && (target.time.is_none() || counts.isolated * 2 > stored || similar > 0);
+    let may_be_chance = !is_noted && identity.key.is_none() && (target.time.is_none() || counts.isolated * 2 > stored);
     Some(match action {
         Some(Action::Replace) if counts.ambiguous > 0 || several > 0 && has_unknown_values => format!(
             "{several} rows would each replace several rows of the table, which {key} does not tell apart. \
@@ -193,11 +205,15 @@ fn question(counts: &Counts, target: &Target, identity: &Identity, action: Optio
             "{contradicted} rows have the {key} of another row of the file, but other values. Name more columns with --key, \
              or say --duplicates skip to keep the first of such rows, or --duplicates replace to keep the last"
         ),
-        None if (stored > 0 || identity.has_gained_columns) && similar > 0 && identity.is_likely_unique => format!(
+        None if similar > 0 && identity.is_likely_unique => format!(
             "{} rows are in the table already by their {key}, and {similar} of them have other values. \
              Say --key {key} --duplicates replace to take the file's values, --key {key} --duplicates skip to keep the \
              table's, or --duplicates add to add all rows",
             stored + similar
+        ),
+        None if similar > 0 => format!(
+            "{similar} rows have the {key} of rows in the table, but other values. If they are corrections, say --duplicates \
+             replace, and --key with the columns that identify a row. Otherwise say --duplicates skip to add all but equal rows"
         ),
         None if stored > 0 && may_be_chance => format!(
             "{stored} rows are in the table already, or equal to rows there by chance. \
