@@ -40,13 +40,19 @@ class FromExports(unittest.TestCase):
         self.assertIn("20 values, from 2024-01-01T00:00:00Z", self.db.run(path, "--points", "--dry-run"))
         self.assertEqual(self.db.sql("SELECT to_regclass('cpu')"), [(None,)])
         self.assertIn("30 values read, 30 stored", self.db.run(path, "--points"))
-        self.assertIn("\n0 values read", self.db.run(path, "--points"))
+        self.db.sql("DELETE FROM cpu WHERE host = 'a'")
         self.db.sql("DROP TABLE mem")
         # An agent creates the table again.
         self.db.write(f"mem,host=a f=0.1 {times[0]}")
         self.db.run(path, "--points")
         for table in ["cpu", "mem"]:
             self.assertEqual(self.db.contents(table), agents.contents(table))
+
+    def test_a_row_is_written_once_although_its_fields_are_far_apart(self) -> None:
+        path = export("".join(f"m,host=a f{field}={at}i {ns(at)}\n" for field in range(30) for at in range(2000)))
+        self.assertIn("60000 values read, 60000 stored", self.db.run(path, "--points"))
+        self.assertEqual(self.db.sql("SELECT sum(added) FROM seriatim.commits('m')"), [(2000,)])
+        self.assertEqual(self.db.sql("SELECT count(*) FROM m WHERE f0 = f29"), [(2000,)])
 
     def test_policies_and_databases_stay_apart(self) -> None:
         parts = [("home", "autogen", 1500), ("home", "kwh", 1.5), ("shop", "autogen", 7)]

@@ -60,6 +60,26 @@ class FromInflux(unittest.TestCase):
         rows = self.db.sql("SELECT v, v_text, v_boolean FROM m ORDER BY time")
         self.assertEqual(rows, [(1, None, None), (2.5, None, None), (None, "off", None), (None, None, True)])
 
+    def test_overlapping_shard_groups_give_the_values_of_each_type(self) -> None:
+        policy = f"ALTER RETENTION POLICY autogen ON {self.db.name} SHARD DURATION"
+        self.source.query(f"{policy} 1d")
+        self.write(f'm v=1.5,w="a",n=0.5 {ns(0)}')
+        self.source.query(f"{policy} 7d")
+        self.write(f'm v="on",w=true,n=1i {ns(2 * 86400)}\nm v="off",w=false,n=2i {ns(1)}')
+        self.assertIn("9 values read, 9 stored", self.db.run(self.url))
+        rows = self.db.sql("SELECT v, v_text, w, w_boolean, n FROM m ORDER BY time")
+        self.assertEqual(rows, [(1.5, None, "a", None, 0.5), (None, "off", None, False, 2), (None, "on", None, True, 1)])
+        self.write(f"m n=9007199254740993i {ns(2 * 86400 + 1)}\nm n=9007199254740993i {ns(2)}")
+        self.assertIn("left out 1 values: m: floats and large", self.db.run(self.url, "--until=2024-01-02", code=1))
+
+    def test_a_later_run_sends_what_has_changed_on_either_side(self) -> None:
+        self.write(WEEKS + f"m v=3 {ns(3 * WEEK_S)}")
+        self.db.run(self.url)
+        self.write(f"m,logger=late v=10 {ns(0)}\nm v=11 {ns(WEEK_S)}")
+        self.db.sql("DELETE FROM m WHERE v = 2")
+        self.assertRegex(self.db.run(self.url), "1 values were stored by earlier runs.*\n4 values read")
+        self.assertEqual(self.db.sql("SELECT v FROM m ORDER BY v"), [(0,), (2,), (3,), (10,), (11,)])
+
     def test_a_field_that_was_once_a_tag_goes_where_the_agents_write_it(self) -> None:
         recent = f'm code=200i,state="on" {ns(WEEK_S)}'
         self.write(f"m,code=404,state=off ms=1 {ns(0)}\n{recent}")

@@ -91,6 +91,17 @@ class FromPrometheus(unittest.TestCase):
         self.assertIn("by earlier runs", self.db.run(self.source.url(), "-U", role))
         self.assertEqual(self.db.sql("SELECT count(*) FROM prometheus"), [(history().count("\n") + 11,)])
 
+    def test_a_later_run_sends_late_samples_and_deleted_ones(self) -> None:
+        source = Prometheus(settings="storage: {tsdb: {out_of_order_time_window: 2d}}")
+        source.call("/api/v1/write", snappy(series("m", sample(SWITCH_MS, 1))))
+        self.db.run(source.url())
+        self.assertIn("\n0 values read", self.db.run(source.url()))
+        source.call("/api/v1/write", snappy(series("m", sample(SWITCH_MS - 1000, 2))))
+        for _ in range(2):
+            self.db.run(source.url())
+            self.assertEqual(self.db.sql("SELECT value FROM prometheus ORDER BY 1"), [(1,), (2,)])
+            self.db.sql("DELETE FROM prometheus WHERE value = 1")
+
     def test_metadata_is_copied(self) -> None:
         page = b"# HELP rain_total Rain so far.\n# TYPE rain_total counter\nrain_total 1\n"
         targets = f"[{{targets: ['127.0.0.1:{proxy(0, lambda _: (200, page))}']}}]"

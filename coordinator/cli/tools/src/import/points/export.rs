@@ -1,17 +1,21 @@
-//! Streams files of line protocol. A first pass finds their policies and types, and a second one sends the points. They keep their
-//! order, because an export lists a point that was overwritten before the one that replaced it.
+//! Streams files of line protocol. A first pass finds their policies and types, and a second one sends the points. The values of a
+//! field keep their order, because an export lists one that was overwritten before the one that replaced it.
 
 use super::fields::{Keys, Kind, Placement};
+use super::merger::Merger;
+use super::progress::{Progress, stored_rows};
 use super::report::{Report, Tally, list_left_out, say};
+use super::sender::Sender;
 use super::target::Target;
-use super::windows::{HOUR_NS, shown};
+use super::windows::{HOUR_NS, share, shown};
 use crate::import::Import;
 use crate::import::table::Table;
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use lineprotocol::export::{Section, is_statement};
 use lineprotocol::{Line, Lines, OPEN_STRING};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
+use std::ops::Range;
 use std::path::Path;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -20,7 +24,7 @@ const POINT_BYTES_MAX: usize = 16 << 20;
 const PARSES_MAX: usize = 1000;
 /// Of all measurements together.
 const KEYS_MAX: usize = 1_000_000;
-/// So many points lie between two notes.
+/// At least so many points lie between two notes.
 const STEP_POINTS: i64 = 200_000;
 /// Today's times in any other unit are below this one.
 const TIME_NS_MIN: i64 = 60 * 24 * HOUR_NS;
@@ -44,6 +48,21 @@ struct Found {
     values_count: usize,
     /// How many points come before its first.
     position: i64,
+    /// The time of that one.
+    opening_ns: i64,
+}
+
+/// The second pass.
+struct Copier<'a> {
+    target: Target<'a>,
+    sender: Sender,
+    progress: Progress,
+    report: Report,
+    merger: Option<Merger>,
+    /// The numbers of the points that this run sends.
+    due: Range<i64>,
+    /// Those that have been read since the last note.
+    step: Range<i64>,
 }
 
 /// What a pass knows apart from the points.
@@ -67,53 +86,83 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         "--default-policy names no policy of the export"
     );
     let source = format!("{:032x} {}", first.digest.digest128(), args.read.unit_ns()?.unwrap_or(1));
-    // The tables that no earlier run has written to, with the positions of their first points.
-    let (mut placements, mut unwritten) = (BTreeMap::<_, BTreeMap<_, _>>::new(), Vec::new());
+    let mut progress = Progress::read(&mut target, &source, "points").await?;
+    // Notes only continue an import that was interrupted, and only while its tables have their first points.
+    let (mut placements, (mut start, mut earlier)) = (BTreeMap::<_, BTreeMap<_, _>>::new(), progress.steps());
+    let mut can_resume = start < survey.points_count;
     for (policy, measurements) in &survey.measurements {
         let is_default = policy.is_empty() || policy == args.points.default_policy.as_deref().unwrap_or("autogen");
         let schema = target.schema_of(policy, is_default).await?;
-        for (name, Found { keys, first_ns, last_ns, values_count, position }) in measurements {
+        for (name, Found { keys, first_ns, last_ns, values_count, position, opening_ns }) in measurements {
             let table = Table { schema: schema.clone(), name: name.clone() };
             say(&format!("{}: {values_count} values, from {} to {}", table.sql(), shown(*first_ns), shown(*last_ns)));
             let columns = target.check(&table, *first_ns).await?;
-            let own = target.mark(&source, &table.sql(), Some(&table)).await?;
-            unwritten.extend((own.earlier == 0).then_some((*position, own)));
+            if can_resume && *position < start {
+                let stored = stored_rows(&mut target, &table, &(*opening_ns..opening_ns.saturating_add(1))).await?;
+                can_resume = stored.is_some_and(|(_, count)| count > 0);
+            }
             placements
                 .entry(policy.as_str())
                 .or_default()
-                .insert(name.as_str(), Placement::new(&table, keys, &columns)?);
+                .insert(name.as_str(), (Placement::new(&table, keys, &columns)?, keys.fields.len()));
         }
     }
-    let Some(mut sender) = sender else { return Ok(()) };
-    let (mut mark, mut report, mut position) = (target.mark(&source, "points", None).await?, Report::new()?, 0);
-    if unwritten.iter().any(|(first, _)| *first < mark.position) {
-        // A table that an earlier run has filled was dropped.
-        target.forget(&mut mark).await?;
+    let Some(sender) = sender else { return Ok(()) };
+    if !can_resume {
+        progress.forget(&mut target).await?;
+        (start, earlier) = (0, 0);
     }
-    (report.earlier, report.tally) = (mark.earlier, first.unread);
-    let start = mark.position.max(0);
+    let (mut report, mut position) = (Report::new()?, 0);
+    report.tally = Tally { earlier, ..first.unread };
+    let (due, step) = (start..survey.points_count, start..start);
+    let mut copier = Copier { target, sender, progress, report, merger: None, due, step };
     let second = Pass::run(args, async |section, line| {
         position += 1;
         if position > start {
-            let placement =
+            let (placement, fields_count) =
                 placements.get(section.policy.as_str()).and_then(|all| all.get(&*line.measurement)).context(CHANGED)?;
-            placement.fit(line)?;
-            sender.push_line(&placement.route, line).await?;
-            if position % STEP_POINTS == 0 || position == survey.points_count {
-                let tally = sender.finish().await?;
-                for (_, mut own) in unwritten.extract_if(.., |(first, _)| *first < position).collect::<Vec<_>>() {
-                    target.note(&mut own, Some(position), &tally).await?;
-                }
-                target.note(&mut mark, Some(position), &tally).await?;
-                report.advance(tally, (position - start) as f64 / (survey.points_count - start) as f64);
-            }
+            copier.add(placement, line.fields.len() == 1 && *fields_count > 1, line).await?;
         }
         Ok(())
     });
-    let outcome = second
-        .await
-        .and_then(|second| (second.digest.digest128() == first.digest.digest128()).then_some(()).context(CHANGED));
-    report.finish(outcome)
+    let outcome = match second.await {
+        Ok(second) if second.digest.digest128() == first.digest.digest128() => copier.end_step().await,
+        Ok(_) => Err(anyhow!(CHANGED)),
+        Err(error) => Err(error),
+    };
+    copier.report.finish(outcome)
+}
+
+impl Copier<'_> {
+    /// A line `is_partial` if later ones may have the other fields of its point.
+    async fn add(&mut self, placement: &Placement, is_partial: bool, line: &mut Line<'_>) -> anyhow::Result<()> {
+        placement.fit(line)?;
+        let route = &placement.route;
+        if let Some(merger) = self.merger.take_if(|merger| !is_partial || !merger.takes(route, line)) {
+            merger.send(&mut self.sender).await?;
+        }
+        if self.merger.is_none() && self.step.end - self.step.start >= STEP_POINTS {
+            self.end_step().await?;
+        }
+        self.step.end += 1;
+        match is_partial {
+            true => self.merger.get_or_insert_with(|| Merger::new(route, line)).add(line),
+            false => self.sender.push_line(route, line).await,
+        }
+    }
+
+    async fn end_step(&mut self) -> anyhow::Result<()> {
+        if let Some(merger) = self.merger.take() {
+            merger.send(&mut self.sender).await?;
+        }
+        let tally = self.sender.finish().await?;
+        if tally.left_out.is_empty() {
+            self.progress.note(&mut self.target, &self.step, tally.stored.cast_signed()).await?;
+        }
+        self.report.advance(tally, share(&self.due, self.step.end));
+        self.step.start = self.step.end;
+        Ok(())
+    }
 }
 
 impl Survey {
@@ -127,6 +176,7 @@ impl Survey {
             last_ns: i64::MIN,
             values_count: 0,
             position: self.points_count,
+            opening_ns: line.time_ns,
         };
         let found = entry(entry(&mut self.measurements, &section.policy, BTreeMap::new), &line.measurement, new);
         let Keys { fields, tags } = &mut found.keys;

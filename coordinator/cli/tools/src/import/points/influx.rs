@@ -1,19 +1,21 @@
 //! Reads a database of InfluxDB 1: one shard group after the other, and in each the measurements.
 //!
 //! No query crosses a shard group. Over shards in which a field has different types, InfluxDB leaves out values without an error.
+//! Where groups overlap, every query reads them all, so the strings and booleans of such a field are asked for by their type.
 
 use super::answer::{self, Series};
 use super::endpoint::{ANSWER_BYTES_MAX, Endpoint, Passing, Patience, TooLarge, accepted, decoded, lost};
 use super::fields::{Keys, Kind, Placement};
+use super::progress::Progress;
 use super::report::{Report, Tally, say};
 use super::sender::Sender;
-use super::target::{Mark, Target};
+use super::target::Target;
 use super::windows::{Windows, halves, share, shown};
 use crate::import::Import;
 use crate::import::table::Table;
 use anyhow::{Context, anyhow, ensure};
 use chrono::DateTime;
-use lineprotocol::Line;
+use lineprotocol::{Line, Value};
 use reqwest::Method;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,6 +26,10 @@ const WINDOW_VALUES: u64 = 5_000_000;
 const CHUNK_ROWS: &str = "1000";
 /// For a field of such a name, InfluxQL answers with facts about the series instead of the values.
 const RESERVED: [&str; 5] = ["_name", "_tagKey", "_tagValue", "_seriesKey", "_fieldKey"];
+/// From here on, a float may be an integer that InfluxDB has rounded.
+const ROUNDED_MIN: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+/// The types that InfluxQL converts to no other, with their names.
+const UNCONVERTED: [(Kind, &str); 2] = [(Kind::Text, "string"), (Kind::Boolean, "boolean")];
 
 struct Source {
     endpoint: Endpoint,
@@ -32,18 +38,33 @@ struct Source {
 
 struct Policy {
     /// Its shard groups, in order of time and without overlaps.
-    spans: Vec<Range<i64>>,
+    spans: Vec<Span>,
     measurements: Vec<Measurement>,
 }
 
+struct Span {
+    times: Range<i64>,
+    /// Several shard groups have these times.
+    is_shared: bool,
+}
+
+/// What one query asks for.
+enum Selection {
+    All,
+    /// In a shared span: the numbers, and the fields that have only one type.
+    Numbers,
+    /// In a shared span: the values that a field has of one type, as in `"state"::string`.
+    Typed(String),
+}
+
 struct Measurement {
-    name: String,
+    table: Table,
     /// With its policy, in InfluxQL.
     path: String,
     keys: Keys,
     placement: Placement,
     windows: Windows,
-    mark: Mark,
+    progress: Progress,
 }
 
 pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
@@ -60,7 +81,6 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
         return Ok(());
     }
     let (mut sender, mut report) = (target.sender(args.connections.map_or(2, usize::from)).await?, Report::new()?);
-    report.earlier = policies.iter().flat_map(|policy| &policy.measurements).map(|it| it.mark.earlier).sum();
     let outcome = source.copy(&mut policies, &mut target, &mut sender, &mut report).await;
     report.finish(outcome)
 }
@@ -84,22 +104,24 @@ impl Source {
                 format!("for {duration}, which is not applied here")
             };
             say(&format!("retention policy {policy} goes to the schema {schema}. The source keeps it {kept}"));
-            let Some((first, last)) = spans.first().zip(spans.last()) else { continue };
+            let Some((Span { times: first, .. }, Span { times: last, .. })) = spans.first().zip(spans.last()) else {
+                continue;
+            };
             say(&format!("  {} shard groups, from {} to {}", spans.len(), shown(first.start), shown(last.end)));
             for (measurement, keys) in self.keys(&policy, &(first.start..last.end)).await? {
                 say(&format!("  {measurement}: {} tags, {} fields", keys.tags.len(), keys.fields.len()));
                 let table = Table { schema: schema.clone(), name: measurement };
                 let (columns, path) =
                     (target.check(&table, first.start).await?, format!("{}.{}", quoted(&policy), quoted(&table.name)));
-                let (placement, mark) =
-                    (Placement::new(&table, &keys, &columns)?, target.mark(&name, &path, Some(&table)).await?);
+                let (placement, progress) =
+                    (Placement::new(&table, &keys, &columns)?, Progress::read(target, &name, &path).await?);
                 measurements.push(Measurement {
-                    name: table.name,
+                    table,
                     path,
                     keys,
                     placement,
                     windows: Windows::new(WINDOW_VALUES, i64::MAX),
-                    mark,
+                    progress,
                 });
             }
             policies.push(Policy { spans, measurements });
@@ -113,7 +135,7 @@ impl Source {
         Ok(policies)
     }
 
-    async fn spans(&self, policy: &str, wanted: Range<i64>) -> anyhow::Result<Vec<Range<i64>>> {
+    async fn spans(&self, policy: &str, wanted: Range<i64>) -> anyhow::Result<Vec<Span>> {
         let time_ns = |text: &str| {
             let seconds = DateTime::parse_from_rfc3339(text)?.timestamp();
             // The last group ends within a second, and InfluxQL takes no time below this one.
@@ -143,7 +165,7 @@ impl Source {
         let mut open_count = 0;
         let spans = edges.iter().zip(edges.keys().skip(1)).filter_map(|((start, change), end)| {
             open_count += change;
-            (open_count > 0).then_some(*start..*end)
+            (open_count > 0).then_some(Span { times: *start..*end, is_shared: open_count > 1 })
         });
         Ok(spans.collect())
     }
@@ -241,25 +263,24 @@ impl Source {
         sender: &mut Sender,
         report: &mut Report,
     ) -> anyhow::Result<()> {
-        let due = |policy: &Policy, own: &Measurement| {
-            policy.spans.iter().filter(|span| span.end > own.mark.position).count()
-        };
-        let steps_count: usize =
-            policies.iter().flat_map(|policy| policy.measurements.iter().map(move |own| due(policy, own))).sum();
+        let steps_count: usize = policies.iter().map(|policy| policy.spans.len() * policy.measurements.len()).sum();
         let mut done_count = 0.0;
         for Policy { spans, measurements } in policies {
-            for span in spans {
-                for own in measurements.iter_mut().filter(|own| own.mark.position < span.end) {
-                    let mut start = span.start.max(own.mark.position);
-                    while start < span.end {
-                        let window = own.windows.next(start..span.end);
+            for Span { times, is_shared } in spans.iter() {
+                for own in measurements.iter_mut() {
+                    let mut start = times.start;
+                    while start < times.end {
+                        let window = own.progress.aligned(own.windows.next(start..times.end), times.end);
+                        sender.only_compares = own.progress.has(&window);
                         let tally = self
-                            .copy_window(own, &window, sender)
+                            .copy_window(own, &window, *is_shared, sender)
                             .await
                             .with_context(|| format!("{} from {}", own.path, shown(start)))?;
-                        target.note(&mut own.mark, own.windows.finish(&window, tally.read()), &tally).await?;
-                        report.advance(tally, (done_count + share(span, window.end)) / steps_count as f64);
-                        start = window.end;
+                        if own.progress.settle(target, &own.table, &window, &tally).await? {
+                            own.windows.finish(&window, tally.earlier + tally.read());
+                            report.advance(tally, (done_count + share(times, window.end)) / steps_count as f64);
+                            start = window.end;
+                        }
                     }
                     done_count += 1.0;
                 }
@@ -268,33 +289,55 @@ impl Source {
         Ok(())
     }
 
-    async fn copy_window(&self, own: &Measurement, window: &Range<i64>, sender: &mut Sender) -> anyhow::Result<Tally> {
-        let (mut parts, mut tally, mut patience) = (vec![window.clone()], Tally::default(), Patience::default());
-        if own.name.contains(char::REPLACEMENT_CHARACTER) {
-            tally.leave_out(&format!("{}, whose name is not UTF-8", own.name), 0, "");
+    async fn copy_window(
+        &self,
+        own: &Measurement,
+        window: &Range<i64>,
+        is_shared: bool,
+        sender: &mut Sender,
+    ) -> anyhow::Result<Tally> {
+        let (mut tally, mut patience) = (Tally::default(), Patience::default());
+        if own.table.name.contains(char::REPLACEMENT_CHARACTER) {
+            tally.leave_out(&format!("{}, whose name is not UTF-8", own.table.name), 0, "");
             return Ok(tally);
         }
-        while let Some(part) = parts.pop() {
-            let query = format!(
-                "SELECT *::field FROM {} WHERE time >= {} AND time <= {} GROUP BY *",
-                own.path,
-                part.start,
-                part.end - 1
-            );
-            match self.query(&query, async |chunk| own.send(chunk, sender).await).await {
-                Ok(()) => tally.add(sender.finish().await?),
-                Err(error) if error.is::<TooLarge>() => parts.extend(halves(&part)?),
-                Err(error) => parts.push(patience.wait(error).await.map(|()| part)?),
+        for selection in own.selections(is_shared) {
+            let fields = if let Selection::Typed(field) = &selection { field.as_str() } else { "*::field" };
+            let mut parts = vec![window.clone()];
+            while let Some(part) = parts.pop() {
+                let query = format!(
+                    "SELECT {fields} FROM {} WHERE time >= {} AND time <= {} GROUP BY *",
+                    own.path,
+                    part.start,
+                    part.end - 1
+                );
+                match self.query(&query, async |chunk| own.send(chunk, &selection, sender).await).await {
+                    Ok(()) => tally.add(sender.finish().await?),
+                    Err(error) if error.is::<TooLarge>() => parts.extend(halves(&part)?),
+                    Err(error) => parts.push(patience.wait(error).await.map(|()| part)?),
+                }
+                // What a failed query has sent will be sent and counted again.
+                sender.finish().await?;
             }
-            // What a failed query has sent will be sent and counted again.
-            sender.finish().await?;
         }
         Ok(tally)
     }
 }
 
 impl Measurement {
-    async fn send(&self, chunk: &str, sender: &mut Sender) -> anyhow::Result<()> {
+    fn selections(&self, is_shared: bool) -> Vec<Selection> {
+        if !is_shared {
+            return vec![Selection::All];
+        }
+        let mut selections = vec![Selection::Numbers];
+        for (name, kinds) in self.keys.fields.iter().filter(|(_, kinds)| kinds.len() > 1) {
+            let own = UNCONVERTED.iter().filter(|(kind, _)| kinds.contains(kind));
+            selections.extend(own.map(|(_, ty)| Selection::Typed(format!("{}::{ty}", quoted(name)))));
+        }
+        selections
+    }
+
+    async fn send(&self, chunk: &str, selection: &Selection, sender: &mut Sender) -> anyhow::Result<()> {
         let (series, mut rows) = answer::split(chunk)?;
         let kinds = series.columns.iter().skip(1).map(|name| {
             self.keys
@@ -306,27 +349,38 @@ impl Measurement {
         // A tag that the series lacks is sent as an empty text.
         let tags =
             series.tags.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.into(), value.into()));
-        let (mut line, mut cells) =
-            (Line { measurement: self.name.as_str().into(), tags: tags.collect(), ..Line::default() }, Vec::new());
+        let (mut line, mut cells) = (
+            Line { measurement: self.table.name.as_str().into(), tags: tags.collect(), ..Line::default() },
+            Vec::new(),
+        );
         while rows.read(&mut cells)? {
             line.time_ns = cells[0].parse()?;
             line.fields.clear();
             for (cell, (name, kinds)) in cells[1..].iter().zip(&fields).filter(|(cell, _)| **cell != "null") {
                 if RESERVED.contains(&name.as_str()) {
                     sender.tally.leave_out(
-                        &format!("{}: the field {name}, which only an export has", self.name),
+                        &format!("{}: the field {name}, which only an export has", self.table.name),
                         0,
                         "",
                     );
                 } else if series.has_lost_bytes || answer::has_lost_bytes(cell) {
                     let example = format!("{name} of {:?} at {}", series.tags, shown(line.time_ns));
                     sender.tally.leave_out(
-                        &format!("{}: a name, a tag or a string is not UTF-8", self.name),
+                        &format!("{}: a name, a tag or a string is not UTF-8", self.table.name),
                         1,
                         &example,
                     );
                 } else {
-                    line.fields.push((name.as_str().into(), answer::value(cell, kinds)?));
+                    let value = answer::value(cell, kinds)?;
+                    let is_mixed = matches!(selection, Selection::Numbers) && kinds.len() > 1;
+                    if is_mixed && may_be_rounded(cell, kinds) {
+                        let reason =
+                            "floats and large integers of overlapping shard groups, which only an export has exactly";
+                        let example = format!("{name} of {:?} at {}", series.tags, shown(line.time_ns));
+                        sender.tally.leave_out(&format!("{}: {reason}", self.table.name), 1, &example);
+                    } else if !is_mixed || !matches!(value, Value::Text(_) | Value::Boolean(_)) {
+                        line.fields.push((name.as_str().into(), value));
+                    }
                 }
             }
             if !line.fields.is_empty() {
@@ -336,6 +390,13 @@ impl Measurement {
         }
         Ok(())
     }
+}
+
+/// Over shards with floats and with integers, InfluxDB converts the integers.
+fn may_be_rounded(cell: &str, kinds: &BTreeSet<Kind>) -> bool {
+    kinds.contains(&Kind::Float)
+        && (kinds.contains(&Kind::Integer) || kinds.contains(&Kind::Unsigned))
+        && cell.parse::<f64>().is_ok_and(|number| (ROUNDED_MIN..=u64::MAX as f64).contains(&number.abs()))
 }
 
 fn quoted(name: &str) -> String {

@@ -2,11 +2,13 @@
 //! posts the points to the HTTP port, so names, types and privileges have their one implementation there.
 //!
 //! A server is read in `windows` of time, through an `endpoint`. `fields` decides where a field of several types goes, and `answer`
-//! reads InfluxDB's JSON. Over SQL, the `target` is checked, and has the notes. The `report` counts.
+//! reads InfluxDB's JSON. The `merger` joins the fields of an export's points. Over SQL, the `target` is checked, and has the notes on
+//! the `progress`. The `report` counts.
 //!
 //! Invariants
 //! - A point that is sent again overwrites itself, so any part may be repeated. A table in which it would not is refused.
-//! - A note says that everything before a position is stored. None follows a value that was left out, so a later run names that again.
+//! - Every run reads all of a server, because late points may lie anywhere. Notes only save sending what is there already.
+//! - What has a value that was left out is not noted, so a later run names that again.
 //! - Memory depends on the number of measurements and fields, and not on the length of the history.
 
 mod answer;
@@ -14,6 +16,8 @@ mod endpoint;
 mod export;
 mod fields;
 mod influx;
+mod merger;
+mod progress;
 mod prometheus;
 mod report;
 mod sender;

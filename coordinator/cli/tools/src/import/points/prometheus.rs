@@ -2,9 +2,10 @@
 //! form of remote write's, so samples, stale markers and histograms are passed on as their bytes.
 
 use super::endpoint::{ANSWER_BYTES_MAX, Endpoint, Patience, TooLarge, accepted, body};
+use super::progress::Progress;
 use super::report::{Report, Tally, list_left_out, say};
 use super::sender::{Route, Sender};
-use super::target::{DEFAULT_SCHEMA, Mark, Target};
+use super::target::{DEFAULT_SCHEMA, Target};
 use super::windows::{HOUR_NS, MILLISECOND_NS, Windows, halves, share, shown};
 use crate::import::Import;
 use crate::import::table::Table;
@@ -65,12 +66,10 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
         list_left_out(&unread);
         return Ok(());
     }
-    let mut mark = target.mark(&format!("prometheus://{}", source.endpoint.name()), "samples", Some(&table)).await?;
     let (mut sender, mut report) = (target.sender(args.connections.map_or(2, usize::from)).await?, Report::new()?);
-    mark.is_whole = unread.left_out.is_empty();
-    (report.earlier, report.tally) = (mark.earlier, unread);
+    report.tally = unread;
     let outcome = async {
-        source.copy(span.start.max(mark.position)..span.end, &mut target, &mut mark, &mut sender, &mut report).await?;
+        source.copy(span, &mut target, &table, &mut sender, &mut report).await?;
         source.copy_metadata(&names, &mut sender).await
     };
     let outcome = outcome.await;
@@ -134,18 +133,21 @@ impl Source<'_> {
         &self,
         span: Range<i64>,
         target: &mut Target<'_>,
-        mark: &mut Mark,
+        table: &Table,
         sender: &mut Sender,
         report: &mut Report,
     ) -> anyhow::Result<()> {
+        let source = format!("prometheus://{}", self.endpoint.name());
+        let mut progress = Progress::read(target, &source, "samples").await?;
         let (mut windows, mut start) = (Windows::new(WINDOW_SAMPLES, WINDOW_NS_MAX), span.start);
         while start < span.end {
-            let window = windows.next(start..span.end);
+            let window = progress.aligned(windows.next(start..span.end), span.end);
             let (names, mut count_max) = (self.names(&window).await?, 0);
             if names.is_empty() {
                 start = self.first_time(&(window.end..span.end)).await?;
                 continue;
             }
+            sender.only_compares = progress.has(&window);
             for name in &names {
                 count_max = count_max.max(
                     self.copy_metric(name, &window, sender)
@@ -154,10 +156,13 @@ impl Source<'_> {
                 );
             }
             let tally = sender.finish().await?;
-            target.note(mark, windows.finish(&window, count_max), &tally).await?;
-            report.advance(tally, share(&span, window.end));
-            start = window.end;
+            if progress.settle(target, table, &window, &tally).await? {
+                windows.finish(&window, count_max);
+                report.advance(tally, share(&span, window.end));
+                start = window.end;
+            }
         }
+        sender.only_compares = false;
         Ok(())
     }
 

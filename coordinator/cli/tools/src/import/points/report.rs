@@ -14,14 +14,16 @@ const STEPS: u64 = 1_000_000;
 #[derive(Default)]
 pub struct Tally {
     pub stored: u64,
+    /// The values that were not sent, because earlier runs have stored them.
+    pub earlier: u64,
+    /// Of all that was sent or compared, in any order.
+    pub digest: u64,
     /// For each reason: the number of values, and an example.
     pub left_out: BTreeMap<String, (u64, String)>,
 }
 
 pub struct Report {
     pub tally: Tally,
-    /// The values that the notes of earlier runs count.
-    pub earlier: u64,
     bar: ProgressBar,
 }
 
@@ -35,6 +37,8 @@ impl Tally {
 
     pub fn add(&mut self, other: Tally) {
         self.stored += other.stored;
+        self.earlier += other.earlier;
+        self.digest = self.digest.wrapping_add(other.digest);
         other.left_out.iter().for_each(|(reason, (count, example))| self.leave_out(reason, *count, example));
     }
 
@@ -47,14 +51,15 @@ impl Report {
     pub fn new() -> anyhow::Result<Report> {
         let style = ProgressStyle::with_template("[{bar:30}] {percent:>3}%  {msg}")?.progress_chars("#.");
         let bar = ProgressBar::new(STEPS).with_style(style).with_finish(ProgressFinish::AndClear);
-        Ok(Report { tally: Tally::default(), earlier: 0, bar })
+        Ok(Report { tally: Tally::default(), bar })
     }
 
     /// `done` is the share of this run's work, from 0 to 1.
     pub fn advance(&mut self, tally: Tally, done: f64) {
         self.tally.add(tally);
         let left = Duration::from_secs((self.bar.elapsed().as_secs_f64() * (1.0 - done) / done.max(1e-6)) as u64);
-        self.bar.set_message(format!("{} values, {} left", self.tally.stored, indicatif::HumanDuration(left)));
+        let count = self.tally.earlier + self.tally.stored;
+        self.bar.set_message(format!("{count} values, {} left", indicatif::HumanDuration(left)));
         self.bar.set_position((done * STEPS as f64) as u64);
     }
 
@@ -62,8 +67,8 @@ impl Report {
     /// That of the `outcome`, and one if anything was left out.
     pub fn finish(self, outcome: anyhow::Result<()>) -> anyhow::Result<()> {
         self.bar.finish_and_clear();
-        if self.earlier > 0 {
-            say(&format!("{} values were stored by earlier runs; --again copies them again", self.earlier));
+        if self.tally.earlier > 0 {
+            say(&format!("{} values were stored by earlier runs; --again copies them again", self.tally.earlier));
         }
         say(&format!("{} values read, {} stored", self.tally.read(), self.tally.stored));
         list_left_out(&self.tally);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::task::JoinSet;
+use xxhash_rust::xxh3::xxh3_64;
 
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 const REQUEST_VALUES_MAX: u64 = 50_000;
@@ -33,6 +34,8 @@ pub struct Sender {
     posts_max: usize,
     /// Since the last `finish`.
     pub tally: Tally,
+    /// Items are only counted and digested, to compare them with those of an earlier run.
+    pub only_compares: bool,
     text: String,
 }
 
@@ -68,6 +71,7 @@ impl Sender {
             posts: JoinSet::new(),
             posts_max,
             tally: Tally::default(),
+            only_compares: false,
             text: String::new(),
         }
     }
@@ -84,6 +88,11 @@ impl Sender {
     }
 
     pub async fn push(&mut self, route: &Route, item: &[u8], values_count: u64) -> anyhow::Result<()> {
+        self.tally.digest = self.tally.digest.wrapping_add(xxh3_64(item));
+        if self.only_compares {
+            self.tally.earlier += values_count;
+            return Ok(());
+        }
         let is_full = self.batch.values_count + values_count > self.cluster.values_max.load(Relaxed)
             || self.batch.body.len() + item.len() > REQUEST_BYTES_MAX;
         if is_full || self.batch.route != *route {

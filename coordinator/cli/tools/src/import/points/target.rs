@@ -1,7 +1,7 @@
-//! The cluster as SQL shows it: whether its tables can take the history, and the notes on how far an import has come.
+//! The cluster as SQL shows it: whether its tables can take the history, and where the notes are.
 
 use super::endpoint::{Endpoint, Passing, Patience, parsed};
-use super::report::{Tally, say};
+use super::report::say;
 use super::sender::Sender;
 use super::windows::shown;
 use crate::client::Login;
@@ -19,28 +19,12 @@ pub const DEFAULT_SCHEMA: &str = "public";
 const FIRST_USER_OID: u32 = 16_384;
 
 pub struct Target<'a> {
-    args: &'a Import,
+    pub args: &'a Import,
     urls: Vec<Url>,
     login: Login,
     /// `None` in a dry run that has not reached the cluster. All queries are empty then.
     client: Option<Client>,
     notes: Option<Notes>,
-}
-
-/// How far one part of an import has come.
-pub struct Mark {
-    /// Its `contents` in the notes.
-    source: String,
-    /// Its `target` in the notes, which ends with the oid of its table.
-    part: String,
-    /// That table, until it exists.
-    missing_table: Option<String>,
-    /// A time or a line's number. Everything before it was stored by earlier runs.
-    pub position: i64,
-    /// The values before that position.
-    pub earlier: u64,
-    /// Nothing has been left out so far.
-    pub is_whole: bool,
 }
 
 impl<'a> Target<'a> {
@@ -165,58 +149,16 @@ impl<'a> Target<'a> {
         if table.name.len() > NAME_BYTES_MAX { Ok(Vec::new()) } else { self.rows(&query).await }
     }
 
-    /// What earlier runs have noted about a `part` of the `source`. With a `table`, that holds only until the table is dropped.
-    pub async fn mark(&mut self, source: &str, part: &str, table: Option<&Table>) -> anyhow::Result<Mark> {
-        let (source, part, missing_table) = (self.args.points.noted(source), part.to_owned(), table.map(Table::sql));
-        let mut mark = Mark { source, part, missing_table, position: i64::MIN, earlier: 0, is_whole: true };
-        if self.args.load.again {
-            self.forget(&mut mark).await?;
-        } else if let Some([notes, key]) = self.place_of(&mut mark).await? {
-            let sums = "SELECT pg_catalog.max(part)::text, pg_catalog.sum(rows)::text";
-            for [position, count] in
-                self.rows(&format!("{sums} FROM {notes} WHERE (contents, target) = ({key})")).await?
-            {
-                (mark.position, mark.earlier) = (position.parse().unwrap_or(i64::MIN), count.parse().unwrap_or(0));
-            }
-        }
-        Ok(mark)
+    /// The table of notes, as SQL reads it.
+    pub fn notes_name(&self) -> Option<String> {
+        self.notes.as_ref().map(|notes| notes.name.clone())
     }
 
-    pub async fn forget(&mut self, mark: &mut Mark) -> anyhow::Result<()> {
-        (mark.position, mark.earlier) = (i64::MIN, 0);
-        let Some([notes, key]) = self.place_of(mark).await? else { return Ok(()) };
-        self.run(&format!("DELETE FROM {notes} WHERE (contents, target) = ({key})")).await
-    }
-
-    /// `tally` counts all that lies between the last call and the `position`.
-    pub async fn note(&mut self, mark: &mut Mark, position: Option<i64>, tally: &Tally) -> anyhow::Result<()> {
-        mark.is_whole &= tally.left_out.is_empty();
-        let Some(position) = position.filter(|_| mark.is_whole && tally.stored > 0) else { return Ok(()) };
-        let Some([notes, key]) = self.place_of(mark).await? else { return Ok(()) };
-        let values = format!("{key}, {position}, {}", tally.stored);
-        self.run(&format!(
-            "INSERT INTO {notes} (contents, target, part, rows) VALUES ({values}) ON CONFLICT DO NOTHING"
-        ))
-        .await
-    }
-
-    /// The table of notes and the mark's key there, as SQL. The key has an oid, because agents create a dropped table again.
-    async fn place_of(&mut self, mark: &mut Mark) -> anyhow::Result<Option<[String; 2]>> {
-        let Some(notes) = self.notes.as_ref().map(|notes| notes.name.clone()) else { return Ok(None) };
-        if let Some(table) = mark.missing_table.as_deref().map(literal) {
-            let query =
-                format!("SELECT oid::text FROM pg_catalog.pg_class WHERE oid = pg_catalog.to_regclass({table})");
-            let Some([oid]) = self.rows::<1>(&query).await?.pop() else { return Ok(None) };
-            (mark.part, mark.missing_table) = (format!("{} {oid}", mark.part), None);
-        }
-        Ok(Some([notes, format!("{}, {}", literal(&mark.source), literal(&mark.part))]))
-    }
-
-    async fn rows<const N: usize>(&mut self, sql: &str) -> anyhow::Result<Vec<[String; N]>> {
+    pub async fn rows<const N: usize>(&mut self, sql: &str) -> anyhow::Result<Vec<[String; N]>> {
         self.patiently(async |mut client| texts(&mut client, sql).await).await
     }
 
-    async fn run(&mut self, sql: &str) -> anyhow::Result<()> {
+    pub async fn run(&mut self, sql: &str) -> anyhow::Result<()> {
         self.patiently(async |mut client| client.run(sql).await.map(drop)).await
     }
 

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, ensure};
 use chrono::{DateTime, SecondsFormat};
-use proto::{Clock, SystemClock};
 use std::ops::Range;
 
 pub const MILLISECOND_NS: i64 = 1_000_000;
@@ -15,28 +14,23 @@ pub struct Windows {
     values_wanted: u64,
     length_ns: i64,
     length_ns_max: i64,
-    /// Points after this time may still arrive at the source, so every run copies them.
-    settled_ns: i64,
 }
 
 impl Windows {
     pub fn new(values_wanted: u64, length_ns_max: i64) -> Windows {
-        let settled_ns = SystemClock::new().now_us() * 1000 - HOUR_NS;
-        Windows { values_wanted, length_ns: HOUR_NS, length_ns_max, settled_ns }
+        Windows { values_wanted, length_ns: HOUR_NS, length_ns_max }
     }
 
     /// The beginning of `rest`.
     pub fn next(&self, rest: Range<i64>) -> Range<i64> {
-        let end = if rest.start < self.settled_ns { rest.end.min(self.settled_ns) } else { rest.end };
-        rest.start..end.min(rest.start.saturating_add(self.length_ns))
+        rest.start..rest.end.min(rest.start.saturating_add(self.length_ns))
     }
 
-    /// Takes note of how many values a window had. Returns its end, if no later run needs to read it again.
-    pub fn finish(&mut self, window: &Range<i64>, values_count: u64) -> Option<i64> {
+    /// Takes note of how many values a window had.
+    pub fn finish(&mut self, window: &Range<i64>, values_count: u64) {
         let fitting_ns = (window.end - window.start) as f64 * self.values_wanted as f64 / values_count as f64;
         self.length_ns =
             (fitting_ns.min(self.length_ns as f64 * GROWTH_MAX) as i64).clamp(MILLISECOND_NS, self.length_ns_max);
-        (window.end <= self.settled_ns).then_some(window.end)
     }
 }
 
