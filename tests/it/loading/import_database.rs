@@ -122,6 +122,29 @@ async fn a_database_comes_over_with_its_roles_and_once() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
+async fn texts_sort_as_in_the_source_database() {
+    let mut sides = Sides::start().await;
+    let name = format!("{}_swedish", sides.config.get_dbname().unwrap());
+    let locale = "TEMPLATE template0 ENCODING UTF8 LOCALE_PROVIDER icu ICU_LOCALE 'sv-SE' LOCALE 'C'";
+    sides.source.run(&format!("CREATE DATABASE {name} {locale}")).await;
+    let own = connect(sides.config.dbname(&name)).await.unwrap();
+    let admin = std::mem::replace(&mut sides.source, own);
+    let source = r#"CREATE DOMAIN word AS text;
+        CREATE TABLE sites (name varchar(9), word word, code text COLLATE "C", doc jsonb);
+        INSERT INTO sites SELECT s, s, s, to_jsonb(s) FROM unnest('{apple, Banana, Öl, Élan, Zoo}'::text[]) AS s"#;
+    sides.source.run(source).await;
+    let (done, said) = sides.import(&[]);
+    assert!(done, "{said}");
+    let columns = ["name", "word", "code"].map(|key| format!("SELECT name FROM sites ORDER BY {key}"));
+    sides.agree(&columns.each_ref().map(String::as_str)).await;
+    // A session gets the database's setting when it begins.
+    sides.target = sides.cluster.connect().await;
+    sides.agree(&["SELECT name FROM sites ORDER BY doc #>> '{}'"]).await;
+    admin.run(&format!("DROP DATABASE {name} WITH (FORCE)")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs PostgreSQL: set SERIATIM_REFERENCE"]
 async fn what_cannot_come_is_named_and_tried_again() {
     let sides = Sides::start().await;
     let source = "CREATE TABLE shapes (id int, at circle); INSERT INTO shapes VALUES (1, '<(1,2),3>');

@@ -26,4 +26,10 @@ CREATE TABLE plain (time timestamptz NOT NULL); SELECT create_hypertable('plain'
 
 -- Once resumed, the copy of this policy would delete rows that the source now keeps.
 SELECT alter_job(job_id, config => config || '{"drop_after": "90 days"}') FROM timescaledb_information.jobs WHERE job_id = 1001;
-\fails : differs: retention policy of public.readings: drop_after is (90 days) at the source, and (30 days) here
+\fails : differs: retention policy of public.readings: ages is (drop_after 90 days) at the source, and (drop_after 30 days) here
+SELECT remove_retention_policy('readings'), alter_job(1002, config => '{"after": "10 years"}');
+\fails : differs: retention policy of public.readings: the source no longer has it
+\printed differs: job purge: config is ({"after": "10 years"}) at the source, and (NULL) here
+\printed job 1001 (retention of readings) is paused; leave it so
+\here SELECT delete_job(1001), alter_job(1002, config => '{"after": "10 years"}')
+\succeeds : public.plain: was loaded before

@@ -12,7 +12,8 @@
 //! | `rights` | One that only the target has is a difference too, if the source has its parent and holder. |
 //! | `adaptable` | Differences are harmless if the user has created the object or its parent here. |
 //! | `early` | `--follow` creates these objects. `-- later:` lists the columns that wait for `--finish`. |
-//! | `timescaledb` | A plain PostgreSQL lacks the catalog. |
+//! | `numbered` | The `parent` is the step, whose name has an id that differs between the sides. |
+//! | `timescaledb`, `pg_cron` | A source without that extension lacks the catalog. |
 //! | `-- ignored:` | These columns are ids, or concern storage, or are compared or named in another form. |
 //! | `-- implied:` | The source may have these values in columns that one side's catalog lacks. |
 
@@ -54,7 +55,7 @@ impl Catalogs {
         let mut catalogs = Vec::new();
         for (head, query) in QUERIES.split(SEPARATOR).skip(1).filter_map(|part| part.split_once('\n')) {
             let words = head.split(", ").collect::<Vec<_>>();
-            if source.has_timescaledb || !words.contains(&"timescaledb") {
+            if source.serves(&words) {
                 let rows =
                     source.ask_texts(query).await.with_context(|| format!("cannot read the source's {}", words[0]))?;
                 catalogs.push(Catalog { words, query, objects: objects(&rows) });
@@ -116,7 +117,9 @@ impl Catalogs {
                 if catalog.words.contains(&"rights") && values(object, &["parent", "holder"]).all(|name| self.has(name))
                 {
                     omissions.add(Verdict::Different, &format!("extra {name}"), "the source has none; remove it here");
-                } else if target.is_done(name) {
+                } else if target.is_done(name)
+                    || catalog.words.contains(&"numbered") && target.has_done_like(step_of(object))
+                {
                     // A role belongs to the whole cluster. Its privileges in this database are compared by themselves.
                     let verdict = if catalog.is_in(Scope::Roles) { Verdict::Harmless } else { Verdict::Different };
                     omissions.add(verdict, name, "the source no longer has it; drop it here");

@@ -1,6 +1,7 @@
 -- The objects of a database, by queries that run on both sides. `catalogs.rs` says what a query gives.
 -- What stands before the first query replaces `objects.sql` at the target.
 WITH members AS (SELECT 0::oid AS classid, 0::oid AS objid),
+text_order AS (SELECT coalesce(pg_catalog.current_setting('seriatim.default_collation', true), 'default') AS name),
 schemas AS (SELECT * FROM pg_namespace WHERE nspname !~ '^(pg_|_timescaledb_)' AND nspname <> 'information_schema'),
 relations AS (
     SELECT c.*, pg_catalog.format('%I.%I', nspname, relname) AS name FROM pg_class c JOIN schemas n ON n.oid = relnamespace
@@ -60,10 +61,13 @@ FROM (SELECT oid, name FROM relations) AS r JOIN pg_class c ON c.oid = r.oid;
 -- catalog: pg_attribute, early, adaptable
 -- ignored: attrelid atttypid attstattarget attlen attnum attndims attcacheoff atttypmod attbyval attalign attstorage attcompression
 -- ignored: atthasmissing attgenerated attislocal attinhcount attcollation attacl attoptions attmissingval atthasdef
--- later: attidentity
+-- later: attidentity sorts_by_language
 SELECT pg_catalog.format('column %s.%I', c.name, attname) AS name, 'table ' || c.name AS parent, c.name AS relation, a.*,
-    pg_catalog.regexp_replace(pg_catalog.format_type(atttypid, atttypmod), '(\[\])+$', '[]') AS type, attgenerated <> '' AS is_generated
-FROM pg_attribute a JOIN relations c ON c.oid = attrelid WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped;
+    pg_catalog.regexp_replace(pg_catalog.format_type(atttypid, atttypmod), '(\[\])+$', '[]') AS type, attgenerated <> '' AS is_generated,
+    (CASE collname WHEN 'default' THEN (SELECT name FROM text_order) ELSE collname::text END
+        !~ '^(default|C|POSIX|ucs_basic|pg_c_utf8|pg_unicode_fast)($|[.])') IS TRUE AS sorts_by_language
+FROM pg_attribute a JOIN relations c ON c.oid = attrelid LEFT JOIN pg_collation l ON l.oid = attcollation
+WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped;
 
 -- catalog: pg_attrdef
 -- ignored: adrelid adnum adbin
@@ -167,13 +171,30 @@ SELECT pg_catalog.format('setting %I of role %I%s', pg_catalog.lower(pg_catalog.
 FROM pg_db_role_setting JOIN pg_roles r ON r.oid = setrole, pg_catalog.unnest(setconfig) AS setting
 WHERE rolname !~ '^pg_' AND (setdatabase = 0 OR setdatabase IN (SELECT oid FROM pg_database WHERE datname = pg_catalog.current_database()));
 
--- catalog: retention policies, timescaledb
-SELECT 'retention policy of ' || c.name AS name, c.name AS relation,
-    CASE pg_catalog.jsonb_typeof(config -> 'drop_after') WHEN 'string' THEN (config ->> 'drop_after')::interval::text ELSE config ->> 'drop_after' END AS drop_after
-FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.continuous_aggregates a
+-- catalog: jobs, timescaledb, numbered
+-- ignored: parent
+-- A job has another id here, so it is known by what it runs. Those that run the same are told apart by their order.
+SELECT CASE WHEN c.name IS NULL THEN 'job ' || proc_name::text
+        ELSE pg_catalog.regexp_replace(proc_name::text, '^policy_(refresh|.*).*', '\1') || ' policy of ' || c.name END
+        || coalesce(' number ' || nullif(pg_catalog.row_number() OVER (PARTITION BY proc_name, c.name ORDER BY job_id), 1)::text, '') AS name,
+    pg_catalog.format('job %s (%s%s)', job_id, proc_name, ' of ' || c.name) AS parent, c.name AS relation,
+    schedule_interval, max_runtime, max_retries, retry_period,
+    CASE WHEN is_custom THEN config::text END AS config, CASE WHEN is_custom THEN j.owner::text END AS owner,
+    CASE WHEN NOT is_custom THEN (
+        SELECT pg_catalog.string_agg(key || ' ' || CASE pg_catalog.jsonb_typeof(value) WHEN 'string' THEN (value #>> '{}')::interval::text ELSE value::text END,
+            ', ' ORDER BY key)
+        FROM pg_catalog.jsonb_each(config) WHERE key ~ '_(after|offset)$' AND pg_catalog.jsonb_typeof(value) <> 'null') END AS ages
+FROM (SELECT *, proc_schema !~ '^_timescaledb_' AND proc_name <> 'policy_movechunk_to_s3' AS is_custom FROM timescaledb_information.jobs) AS j
+    LEFT JOIN timescaledb_information.continuous_aggregates a
         ON materialization_hypertable_schema = j.hypertable_schema AND materialization_hypertable_name = j.hypertable_name
-    JOIN relations c ON c.name = pg_catalog.quote_ident(coalesce(view_schema, j.hypertable_schema)::text) || '.' || pg_catalog.quote_ident(coalesce(view_name, j.hypertable_name)::text)
-WHERE proc_name = 'policy_retention';
+    LEFT JOIN relations c ON c.name = pg_catalog.quote_ident(coalesce(view_schema, j.hypertable_schema)::text) || '.' || pg_catalog.quote_ident(coalesce(view_name, j.hypertable_name)::text)
+WHERE job_id >= 1000;
+
+-- catalog: jobs of pg_cron, pg_cron, numbered
+-- ignored: parent
+SELECT pg_catalog.format('job %L of %s in pg_cron', coalesce(jobname::text, 'job ' || jobid::text), username) AS name,
+    pg_catalog.format('job %s of pg_cron', jobid) AS parent, schedule, command
+FROM cron.job WHERE database = pg_catalog.current_database();
 
 -- catalog: dimensions, timescaledb, adaptable
 -- ignored: num_partitions

@@ -62,9 +62,6 @@ UNION ALL
 SELECT 'owner of the database', NULL, NULL, format('ALTER DATABASE gives it to %s', datdba::regrole)
 FROM pg_database WHERE datname = current_database() AND datdba NOT IN (TABLE trusted)
 UNION ALL
-SELECT 'collation of the database', NULL, NULL, format('text sorts by its bytes, and not as in %s', datcollate)
-FROM pg_database WHERE datname = current_database() AND datcollate !~ '^(C|POSIX)(\.|$)'
-UNION ALL
 SELECT format('privileges of %s on built-in objects', refobjid::regrole), NULL, NULL, 'they cannot be granted here' FROM pg_shdepend
 WHERE deptype = 'a' AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
     AND classid <> 'pg_namespace'::regclass AND (objid < 16384 OR (classid, objid) IN (TABLE members))

@@ -190,15 +190,19 @@ async fn complete(
         omissions.relations.insert(name.clone());
     }
     apply(target, &work, &mut omissions).await?;
-    for [id, job, database] in texts::<3>(&mut &target.client, PAUSED_JOBS).await? {
-        let (job, database) = (printable(&job), printable(&database));
-        say(&format!(
-            "job {id} ({job}) is paused; alter_job({id}, scheduled => true) in database {database} resumes it\n"
-        ));
-    }
     spreading::suggest(&mut &target.client, None).await;
     contents::check_views(source, target, &mut omissions).await?;
     catalogs.compare(target, Scope::Everything, &mut omissions).await?;
+    for [id, job, database] in texts::<3>(&mut &target.client, PAUSED_JOBS).await? {
+        // A job that differs from the source's may delete what that keeps.
+        let state = match omissions.has_difference() {
+            true => "paused; leave it so until the differences are settled".to_owned(),
+            false => {
+                format!("paused; alter_job({id}, scheduled => true) in database {} resumes it", printable(&database))
+            }
+        };
+        say(&format!("job {id} ({}) is {state}\n", printable(&job)));
+    }
     omissions.outcome()
 }
 

@@ -1,6 +1,13 @@
 -- The user's own objects, ahead of every query: not the system's, not those of extensions, and no partitions or chunks, whose
 -- rows come with their parent. $1 is the database that they go to; `source.rs` fills in what stands in braces.
 WITH target AS (SELECT $1::text),
+-- The collation here that sorts as the database does.
+text_order (name) AS (SELECT {collation}::text),
+-- The clauses that give a column the collation which it has at the source.
+collate_clauses (id, clause) AS (
+    SELECT oid, CASE WHEN collname <> 'default' THEN format(' COLLATE %s.%I', collnamespace::regnamespace, collname)
+        WHEN name <> 'default' THEN format(' COLLATE %I', name) END
+    FROM pg_collation, text_order),
 members AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
 roles AS (SELECT * FROM {roles} WHERE rolname !~ '^pg_'),
 schemas AS (

@@ -70,6 +70,10 @@ impl Omissions {
         self.verdicts.contains_key(name) || self.relations.contains(name)
     }
 
+    pub fn has_difference(&self) -> bool {
+        self.verdicts.values().any(|verdict| *verdict == Verdict::Different)
+    }
+
     pub fn outcome(&self) -> anyhow::Result<()> {
         let summaries = [
             (

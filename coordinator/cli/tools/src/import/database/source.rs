@@ -10,6 +10,7 @@ use syntax::literal;
 use tokio_postgres::config::{Host, SslMode as Asked};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, SimpleQueryMessage};
+use types::Collation;
 
 /// Texts as the server reads them back, and an error in the place of rows that a policy would hide. Older sources lack the
 /// last two timeouts. TimescaleDB leaves tiered rows out unless it is asked for them. Constraint exclusion would call the
@@ -22,12 +23,14 @@ const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET Interva
     SELECT pg_catalog.set_config(name, 'on', false) FROM pg_settings WHERE name = 'timescaledb.enable_tiered_reads'";
 
 /// The fifth column is the search path under which definitions are printed: names in `public`, and those of extensions wherever
-/// they are, are written without their schema.
+/// they are, are written without their schema. The last is the database's locale, whose column depends on the version and the provider.
 const FACTS: &str = "SELECT pg_catalog.current_database()::text, pg_catalog.current_setting('server_version'), \
     (SELECT extversion FROM pg_extension WHERE extname = 'timescaledb'), pg_catalog.has_table_privilege('pg_authid', 'SELECT'), \
     (SELECT pg_catalog.concat_ws(', ', 'public', pg_catalog.string_agg(extnamespace::regnamespace::text, ', ')) \
         FROM pg_extension WHERE extname LIKE 'timescaledb%'), session_user::text, \
-    EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') AND pg_catalog.current_setting('is_superuser')::bool";
+    EXISTS (SELECT FROM pg_extension WHERE extname = 'pg_cron') AND pg_catalog.current_setting('is_superuser')::bool, \
+    (SELECT coalesce(own ->> 'datlocale', own ->> 'daticulocale', own ->> 'datcollate') \
+        FROM pg_database d, pg_catalog.to_jsonb(d) AS own WHERE datname = pg_catalog.current_database())";
 
 /// They may lie in any schema.
 const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
@@ -91,6 +94,7 @@ impl SourceDatabase {
         }
         let objects = include_str!("objects.sql")
             .replace("{roles}", if facts.get(3) { "pg_authid" } else { "pg_roles" })
+            .replace("{collation}", &literal(collation_for(facts.get(7))))
             .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "SELECT 0::oid LIMIT 0" });
         config.dbname(database).user(facts.get::<_, &str>(5));
         let source = SourceDatabase {
@@ -112,6 +116,12 @@ impl SourceDatabase {
         };
         source.begin(None).await?;
         Ok(source)
+    }
+
+    /// Whether it has the extensions among these flags of a query.
+    pub fn serves(&self, flags: &[&str]) -> bool {
+        (self.has_timescaledb || !flags.contains(&"timescaledb"))
+            && (self.shows_cron_jobs || !flags.contains(&"pg_cron"))
     }
 
     /// Opens a snapshot: the one that another session has exported, or a new one.
@@ -190,6 +200,17 @@ impl SourceDatabase {
     pub async fn recover(&self) -> anyhow::Result<()> {
         self.client.batch_execute("ROLLBACK TO start").await.context(LOST)
     }
+}
+
+/// The name of our collation that comes closest to a locale such as `en_US.UTF-8` or `de-AT`.
+fn collation_for(locale: &str) -> &'static str {
+    let tag = locale.split(['.', '@']).next().unwrap_or_default().replace('_', "-");
+    if matches!(tag.as_str(), "C" | "POSIX" | "PG-UNICODE-FAST") {
+        return "default";
+    }
+    let starts = tag.rmatch_indices('-').map(|(at, _)| &tag[..at]);
+    let found = [tag.as_str()].into_iter().chain(starts).find_map(|tag| Collation::named(&format!("{tag}-x-icu")));
+    found.map_or("und-x-icu", Collation::name)
 }
 
 /// The client library knows no `sslmode` that checks certificates. Returns the URL with `require` in its place, and the mode.

@@ -76,9 +76,7 @@ pub async fn read(source: &SourceDatabase, file: &str) -> anyhow::Result<Vec<Ste
     let sequences = if file.contains("{sequences}") { sequences(source).await? } else { String::new() };
     for (head, query) in file.split("-- step: ").skip(1).filter_map(|part| part.split_once('\n')) {
         let words = head.split(", ").collect::<Vec<_>>();
-        if (words.contains(&"timescaledb") && !source.has_timescaledb)
-            || (words.contains(&"pg_cron") && !source.shows_cron_jobs)
-        {
+        if !source.serves(&words) {
             continue;
         }
         let typed = format!(

@@ -1,5 +1,16 @@
 -- What rows need: schemas, types, tables and their keys. `steps.rs` says what a query gives.
 
+-- step: collation of the database, optional
+-- Columns get their collation by name. This is for all other texts, such as the values of jsonb. It would also reorder older tables.
+SELECT 'collation of the database', NULL, ARRAY['DO ' || quote_literal(format(
+    'BEGIN IF coalesce(pg_catalog.current_setting(%1$L, true), ''default'') = %2$L THEN RETURN; END IF; '
+    || 'IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname !~ %3$L AND tablename !~ %4$L) THEN RAISE %5$L; END IF; '
+    || 'ALTER DATABASE %6$I SET %1$s = %2$L; SET %1$s = %2$L; END',
+    'seriatim.default_collation', name, '^(pg_|_timescaledb_|information_schema$)', '^seriatim_imports',
+    format('there are tables here already, so its other texts keep their order; ALTER DATABASE can set seriatim.default_collation to %s', name),
+    (TABLE target)))], NULL
+FROM text_order;
+
 -- step: schemas
 SELECT format('schema %I', nspname), NULL, ARRAY[format('CREATE SCHEMA %I', nspname), format('REVOKE ALL ON SCHEMA %I FROM ', nspname)], NULL
 FROM schemas ORDER BY 1;
@@ -20,12 +31,11 @@ SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
         FROM pg_range r JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
     WHEN 'c' THEN format('CREATE TYPE %s AS (%s)', t.oid::regtype,
         (SELECT string_agg(format('%I %s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
-            (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l WHERE l.oid = nullif(attcollation, b.typcollation))),
+            (SELECT clause FROM collate_clauses WHERE id = attcollation AND (id <> b.typcollation OR id = 100))),
             ', ' ORDER BY attnum)
          FROM pg_attribute JOIN pg_type b ON b.oid = atttypid WHERE attrelid = t.typrelid AND NOT attisdropped))
     ELSE format('CREATE DOMAIN %s AS %s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
-        (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l, pg_type b
-         WHERE l.oid = t.typcollation AND b.oid = t.typbasetype AND b.typcollation <> l.oid),
+        (SELECT clause FROM collate_clauses, pg_type b WHERE id = t.typcollation AND b.oid = t.typbasetype AND (id <> b.typcollation OR id = 100)),
         CASE WHEN typnotnull THEN ' NOT NULL' END) END,
     format('REVOKE ALL ON TYPE %s FROM ', t.oid::regtype)],
     NULL
@@ -46,7 +56,7 @@ WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND
 -- step: tables, vital
 SELECT format('table %s', c.name), c.name, ARRAY[format('CREATE TABLE %s (%s)', c.name, concat_ws(', ',
     (SELECT string_agg(format('%I %s%s%s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
-        (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation l WHERE l.oid = nullif(attcollation, t.typcollation)),
+        (SELECT clause FROM collate_clauses WHERE id = attcollation AND (id <> t.typcollation OR id = 100)),
         CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid)) END,
         CASE WHEN attnotnull THEN concat((SELECT format(' CONSTRAINT %I', conname) FROM pg_constraint
             WHERE conrelid = attrelid AND contype = 'n' AND conkey = ARRAY[attnum] AND conname <> format('%s_%s_not_null', c.relname, attname)),

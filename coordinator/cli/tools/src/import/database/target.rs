@@ -135,6 +135,12 @@ impl Target {
         self.done.contains_key(what)
     }
 
+    /// Whether a step is done whose name differs only in the id after its first word, as in `job 1000 (purge)`.
+    pub fn has_done_like(&self, what: &str) -> bool {
+        let wanted = what.split(' ').take(1).chain(what.split(' ').skip(2));
+        self.done.keys().any(|done| done.split(' ').take(1).chain(done.split(' ').skip(2)).eq(wanted.clone()))
+    }
+
     pub fn digest_of(&self, what: &str) -> Option<u64> {
         *self.done.get(what)?
     }
