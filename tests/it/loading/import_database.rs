@@ -115,7 +115,9 @@ async fn a_database_comes_over_with_its_roles_and_once() {
     // What happened here since stays.
     let next = sides.target.value("DELETE FROM parts WHERE n > 5; SELECT nextval('tickets') + 1").await;
     let (done, said) = sides.import(&[]);
-    assert!(done && said.contains("public.parts: was loaded before"), "{said}");
+    assert!(!done && said.contains("has only 5 of the source's 20000 rows"), "{said}");
+    let (done, said) = sides.import(&["--skip", "parts"]);
+    assert!(done && said.contains("public.devices: was loaded before"), "{said}");
     assert_eq!(sides.target.value("SELECT count(*), nextval('tickets') FROM parts").await, format!("5|{next}"));
     // The role stays, because other tests import it too, and their next run would report its membership as revoked.
 }

@@ -119,6 +119,8 @@ fn an_archive_gives_its_largest_table_and_those_like_it() {
     assert!(report.contains("\"about.txt\"; --rows-in"), "{report}");
     assert!(report.contains("unread: \"map.png\""), "{report}");
     assert_eq!(read(&archive, "--rows-in about.txt").unwrap().1, ["x bigint|y bigint", "1|2"]);
+    let months = zipped(&[("jan.csv", "id,v\n1,20\n"), ("feb.csv", "id,v,w\n2,30,40\n")]);
+    assert!(format!("{:#}", read(&months, "").unwrap_err()).contains("\"jan.csv\" has most of the columns"));
     let described = zipped(&[("a.csv", "x,y\n1,2\n"), ("readme.txt", "These are the readings\nof a station.\n")]);
     assert_eq!(read(&described, "").unwrap().1, ["x bigint|y bigint", "1|2"]);
 }

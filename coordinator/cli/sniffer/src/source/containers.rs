@@ -1,11 +1,13 @@
-//! Zip archives and workbooks. Their largest table is read, with all others that have the same columns.
+//! Zip archives and workbooks. Their largest table is read, with all others that have the same columns, in any order.
 
 use super::{InputFile, has_table_ending, listed};
+use crate::names::{is_made_up, unique_names};
 use crate::options::ReadOptions;
 use crate::plan::Format;
 use crate::record::COLUMNS_MAX;
 use anyhow::{Context, ensure};
 use calamine::{Cell, Data, DataRef, Reader, SheetType, SheetVisible, Sheets};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Cursor, Read, Write};
 use std::path::Path;
@@ -32,12 +34,24 @@ pub(super) fn open(file: InputFile, options: &ReadOptions) -> anyhow::Result<Vec
         None => return Ok(vec![file.converted(options)?]),
     };
     let size = |table: &InputFile| std::fs::metadata(&table.path).map_or(0, |file| file.len());
-    let columns = |table: &InputFile| Format::of(table, options).ok().map(|(_, names, _)| names);
+    let columns = |table: &InputFile| {
+        let (_, names, _) = Format::of(table, options).ok()?;
+        Some(BTreeSet::from_iter(unique_names(&names, &mut Vec::new())))
+    };
     // A description has one column, and may be longer than the table.
     let is_prose = |table: &InputFile| columns(table).is_some_and(|names| names.len() == 1);
     let largest = tables.iter().map(|(_, table)| table).max_by_key(|table| (!is_prose(table), size(table)));
     let wanted = columns(largest.context("there are no tables in it")?);
     let (mut taken, others) = tables.into_iter().partition::<Vec<Named>, _>(|(_, table)| columns(table) == wanted);
+    for (name, table) in &others {
+        let (Some(own), Some(wanted)) = (columns(table), &wanted) else { continue };
+        let shared_count = own.intersection(wanted).filter(|column| !is_made_up(column)).count();
+        ensure!(
+            2 * shared_count <= own.len().max(wanted.len()),
+            "{name:?} has most of the columns of {:?}, but not the same. Import each by itself with --rows-in",
+            taken[0].0
+        );
+    }
     let others = others.into_iter().map(|(name, _)| name).collect::<Vec<_>>();
     for (names, why) in [(others, "with other columns"), (unread, "unread")] {
         if let Some((_, first)) = taken.first_mut().filter(|_| !names.is_empty()) {

@@ -175,7 +175,7 @@ WHERE rolname !~ '^pg_' AND (setdatabase = 0 OR setdatabase IN (SELECT oid FROM 
 -- ignored: parent
 -- A job has another id here, so it is known by what it runs. Those that run the same are told apart by their order.
 SELECT CASE WHEN c.name IS NULL THEN 'job ' || proc_name::text
-        ELSE pg_catalog.regexp_replace(proc_name::text, '^policy_(refresh|.*).*', '\1') || ' policy of ' || c.name END
+        ELSE pg_catalog.replace(proc_name::text, 'policy_', '') || ' policy of ' || c.name END
         || coalesce(' number ' || nullif(pg_catalog.row_number() OVER (PARTITION BY proc_name, c.name ORDER BY job_id), 1)::text, '') AS name,
     pg_catalog.format('job %s (%s%s)', job_id, proc_name, ' of ' || c.name) AS parent, c.name AS relation,
     schedule_interval, max_runtime, max_retries, retry_period,

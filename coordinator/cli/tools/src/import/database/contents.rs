@@ -193,7 +193,7 @@ async fn advance(
 }
 
 /// A table that an earlier run has completed may be in use, and is never written to. The source must have the rows that it had then,
-/// or those that are here now.
+/// or those that are here now. The table may have gained rows since, but not have fewer than the source.
 async fn check_loaded(source: &SourceDatabase, target: &Target, table: &Table) -> anyhow::Result<()> {
     let theirs = Digest::read(&source.client, &table.at_source(&table.columns.join(", "), "true")).await?;
     source.recover().await?;
@@ -207,6 +207,15 @@ async fn check_loaded(source: &SourceDatabase, target: &Target, table: &Table) -
             theirs.rows_count
         );
     }
+    // This fails for a view, whose query would run the code of its owner.
+    target.column_types(&table.name).await?;
+    let count = rows::count(&target.client, &table.name).await?;
+    ensure!(
+        count >= theirs.rows_count,
+        "the table was loaded before, but has only {count} of the source's {} rows now; \
+         import into an empty database, or leave it as it is with --skip",
+        theirs.rows_count
+    );
     say(&format!("{}: was loaded before\n", printable(&table.name)));
     Ok(())
 }
