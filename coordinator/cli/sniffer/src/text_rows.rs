@@ -20,6 +20,8 @@ pub struct Rows<R> {
     odd_lines: Option<OddLines>,
     /// The last line of the previous row.
     previous_line: Option<u64>,
+    /// The first empty line of a single column, which may stand for NULL.
+    empty_line: Option<u64>,
     count: u64,
     /// Among the rows.
     skipped: LeftOut,
@@ -38,6 +40,7 @@ impl<R: BufRead> Rows<R> {
             layout: layout.clone(),
             odd_lines,
             previous_line: None,
+            empty_line: None,
             count: 0,
             skipped: LeftOut::default(),
             below: None,
@@ -48,6 +51,12 @@ impl<R: BufRead> Rows<R> {
     fn next(&mut self) -> anyhow::Result<Option<Record>> {
         while self.layout.end_line.is_none_or(|end| self.records.line() < end) {
             match self.records.read()? {
+                Some(record) if record.is_blank() && self.layout.names.len() == 1 => {
+                    if record.value(0).is_some() || self.odd_lines == Some(OddLines::Fill) {
+                        return Ok(Some(record));
+                    }
+                    self.empty_line.get_or_insert(record.line);
+                }
                 Some(record) if record.is_decoration() => {}
                 record => return Ok(record),
             }
@@ -57,6 +66,9 @@ impl<R: BufRead> Rows<R> {
 
     /// Why a line is no row. A faulty date is left to the check of its column.
     fn fault(&self, record: &Record) -> Option<String> {
+        if record.is_blank() {
+            return None;
+        }
         let width = self.layout.names.len();
         if record.filled_len() > width
             || record.len() < self.layout.fields_min && self.odd_lines != Some(OddLines::Fill)
@@ -172,6 +184,11 @@ impl<R: BufRead> Reader for Rows<R> {
                 .any(|line| line.fields().eq(record.fields()) || self.repeats_names(line, &record));
             match self.fault(&record) {
                 None if !is_header || self.layout.names.len() == 1 => {
+                    if let Some(line) = self.empty_line.filter(|_| self.odd_lines.is_none()) {
+                        bail!(
+                            "is the empty line {line} a row with NULL? Say --odd-lines fill if it is, or else --odd-lines skip"
+                        );
+                    }
                     self.count += 1;
                     self.previous_line = Some(record.last_line());
                     return Ok(Some(record));
@@ -190,10 +207,13 @@ impl<R: BufRead> Reader for Rows<R> {
     }
 
     fn notes(&self) -> Vec<String> {
+        let empty = self.empty_line.map(|line| {
+            format!("empty lines are left out, first line {line}; --odd-lines fill makes them rows with NULL")
+        });
         let count = self.records.guards_count;
         let guards =
             (count > 0).then(|| format!("{count} values lose the apostrophe that guarded them from a spreadsheet"));
-        self.skipped.note("no row").into_iter().chain(self.below.clone()).chain(guards).collect()
+        self.skipped.note("no row").into_iter().chain(self.below.clone()).chain(guards).chain(empty).collect()
     }
 }
 
