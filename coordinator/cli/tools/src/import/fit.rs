@@ -103,7 +103,8 @@ fn check_losses(plan: &Plan, table: &Table, name: &str, ty: &str, is_inferred: b
     }
     let problem = format!(
         "would lose its time of day in the column \"{name}\", whose type is date. Nothing was loaded. Say --type {name}=date \
-         if that is meant. Otherwise the table's owner can run: ALTER TABLE {} ALTER {} TYPE timestamptz",
+         if that is meant. If it is a hypertable's time column, import all files into a new table with --create \
+         --type {name}=timestamptz. Otherwise the table's owner can run: ALTER TABLE {} ALTER {} TYPE timestamptz",
         table.sql(),
         quoted(name)
     );
