@@ -91,6 +91,41 @@ async fn a_read_only_run_has_no_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_failed_run_names_what_it_has_committed() {
+    let (_cluster, session, port) = started().await;
+    session.run("CREATE TABLE t (n int)").await;
+    session.run("CREATE PROCEDURE add(n int) LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (1); COMMIT; INSERT INTO t VALUES (1 / n); END'").await;
+    let (insert, whole) = ("INSERT INTO t VALUES (1)", "up to statement 3 are committed: BEGIN; INSERT 0 1; COMMIT.");
+    for (sql, added, committed) in [
+        (format!("{insert}; SELECT 1 / 0"), 0, None),
+        (format!("BEGIN; {insert}; ROLLBACK; BEGIN; TABLE t; COMMIT; SELECT 1 / 0"), 0, None),
+        (format!("BEGIN; {insert}; COMMIT; {insert}; SELECT 1 / 0"), 1, Some(whole)),
+        (format!("BEGIN; {insert}; END; BEGIN; {insert}"), 1, Some(whole)),
+        ("CALL add(0)".to_owned(), 1, Some("may have committed")),
+    ] {
+        let answer = port.post("/console/sql", &[], sql.as_str()).is(400, "").json();
+        match committed {
+            Some(text) => {
+                assert!(answer["committed"].as_str().is_some_and(|own| own.contains(text)), "{sql}: {answer}")
+            }
+            None => assert!(answer["committed"].is_null(), "{sql}: {answer}"),
+        }
+        assert_eq!(session.value("SELECT count(*) FROM t").await, added.to_string(), "{sql}");
+        session.run("DELETE FROM t").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_request_that_the_browser_sends_again_runs_once() {
+    let (_cluster, session, port) = started().await;
+    session.run("CREATE TABLE t (n int)").await;
+    port.post("/console/sql?once=7", &[], "INSERT INTO t VALUES (1)").is(200, "INSERT 0 1");
+    port.post("/console/sql?once=7", &[], "INSERT INTO t VALUES (1)").is(503, "08007");
+    port.post("/console/sql?once=8", &[], "INSERT INTO t VALUES (1)").is(200, "INSERT 0 1");
+    assert_eq!(session.value("SELECT count(*) FROM t").await, "2");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_time_range_replaces_only_its_placeholders() {
     let (_cluster, _, port) = started().await;
     let run =

@@ -28,6 +28,9 @@ pub trait ConsoleSession: Send {
 
     /// [`Samples::latest`] of all servers that answer.
     fn samples(&mut self, count: usize) -> BoxFuture<'_, Result<Vec<Sample>>>;
+
+    /// How far back the past of all tables can be read.
+    fn history_seconds(&mut self) -> BoxFuture<'_, Result<Option<f64>>>;
 }
 
 pub struct Samples(Mutex<VecDeque<Sample>>);

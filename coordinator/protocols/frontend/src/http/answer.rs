@@ -66,6 +66,11 @@ pub async fn after_lines(
 
 /// Clients of InfluxDB 1 look at `error`, those of InfluxDB 2 at `code` and `message`.
 pub fn failure(error: &Error) -> Response {
+    failure_after(error, None)
+}
+
+/// `committed` describes what the request has changed in spite of its error.
+pub fn failure_after(error: &Error, committed: Option<String>) -> Response {
     let (status, code) = match (error.code, error.code.class()) {
         _ if error.code == SqlState::UNSUPPORTED_MEDIA_TYPE => {
             (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported media type")
@@ -83,10 +88,13 @@ pub fn failure(error: &Error) -> Response {
         _ => (StatusCode::INTERNAL_SERVER_ERROR, "internal error"),
     };
     let Error { message, detail, hint, position, .. } = error;
-    let body = json!({
+    let mut body = json!({
         "code": code, "message": message, "error": message,
         "sqlstate": error.code.as_str(), "detail": detail, "hint": hint, "position": position,
     });
+    if let Some(committed) = committed {
+        body["committed"] = committed.into();
+    }
     let mut response = in_json(status, &body);
     if status == StatusCode::SERVICE_UNAVAILABLE {
         response.headers_mut().insert("retry-after", HeaderValue::from_static("1"));

@@ -35,7 +35,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, any, get, on, post};
 use client::Client;
-use console::{Call, TOKEN_HEADER, Tokens};
+use console::{Call, RequestNumbers, TOKEN_HEADER, Tokens};
 use points::WriteContext;
 use prometheus::Api;
 use proto::tls::Origin;
@@ -94,12 +94,19 @@ pub struct Http {
     options: HttpOptions,
     logins: Logins,
     tokens: Tokens,
+    request_numbers: RequestNumbers,
     seats: Seats,
 }
 
 impl Http {
     pub fn new(options: HttpOptions) -> Arc<Http> {
-        Arc::new(Http { options, logins: Logins::default(), tokens: Tokens::default(), seats: Seats::default() })
+        Arc::new(Http {
+            options,
+            logins: Logins::default(),
+            tokens: Tokens::default(),
+            request_numbers: RequestNumbers::default(),
+            seats: Seats::default(),
+        })
     }
 
     /// Records the figures for the console's graphs, until it is dropped.
@@ -146,6 +153,7 @@ impl Http {
             .route("/console/sql", to(Endpoint::Console(Call::Sql)))
             .route("/console/saved", to(Endpoint::Console(Call::Saved)))
             .route("/console/metrics", to(Endpoint::Console(Call::Metrics)))
+            .route("/console/history", to(Endpoint::Console(Call::History)))
             .route("/console/import", to(Endpoint::Console(Call::Import)))
             .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
             .route("/api/v2/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
@@ -174,6 +182,9 @@ impl Http {
             let (head, body) = request.into_parts();
             let request = Request(head);
             let (login, database) = self.log_in(endpoint, &request, &origin).await?;
+            if matches!(endpoint, Endpoint::Console(_)) {
+                self.request_numbers.check_first(&request)?;
+            }
             let mut client = self.admit(endpoint, &request, (login.user(), &database), origin, gone).await?;
             login.check_role(&*self.options.front)?;
             let work = async {
@@ -201,6 +212,7 @@ impl Http {
                         console::import(&mut client, &request, body, &*self.options.uploads).await
                     }
                     Endpoint::Console(Call::Metrics) => console::samples(&mut client, &request).await,
+                    Endpoint::Console(Call::History) => console::history(&mut client).await,
                     Endpoint::Console(Call::Saved) => console::saved(&mut client, &request, &body).await,
                     Endpoint::Console(Call::Login) => {
                         let token = self.tokens.issue(login, &*self.options.rng, self.options.clock.elapsed());

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use proto::Result;
 use service::console::{ConsoleSession, Sample};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl ConsoleSession for Session {
@@ -33,5 +34,12 @@ impl ConsoleSession for Session {
 
     fn samples(&mut self, count: usize) -> BoxFuture<'_, Result<Vec<Sample>>> {
         Box::pin(self.server.registry.samples(&self.txn.cluster, count))
+    }
+
+    fn history_seconds(&mut self) -> BoxFuture<'_, Result<Option<f64>>> {
+        Box::pin(async move {
+            let cluster = Arc::clone(&self.txn.cluster);
+            Ok(cluster.status(None).await?.history_seconds)
+        })
     }
 }

@@ -2,17 +2,24 @@
 //!
 //! `files` serves the page, and `sql` runs its statements. `tokens` keeps a login over a reload, and `samples` has the figures for
 //! its graphs. `range` puts the page's time range into a statement, `saved` keeps a role's queries, and `import` loads files.
+//! `committed` says what a failed run has left behind, `resent` keeps a request from running twice, and `history` says how old a
+//! commit can be.
 
+mod committed;
 mod files;
+mod history;
 mod import;
 mod range;
+mod resent;
 mod samples;
 mod saved;
 mod sql;
 mod tokens;
 
 pub use files::files;
+pub use history::history;
 pub use import::{Imported, Importer, Upload, UploadSession, import};
+pub use resent::RequestNumbers;
 pub use samples::{record, samples};
 pub use saved::saved;
 pub use sql::{author, check_may_plan_as, run};
@@ -25,6 +32,7 @@ pub enum Call {
     Sql,
     Promql(super::prometheus::Api),
     Metrics,
+    History,
     Saved,
     Import,
 }

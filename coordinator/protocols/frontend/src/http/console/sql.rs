@@ -1,8 +1,9 @@
 //! The console's statements, and their results as JSON.
 
 use super::Process;
+use super::committed::Committed;
 use super::range::Expansion;
-use crate::http::answer::{Lines, in_json};
+use crate::http::answer::{Lines, failure_after, in_json};
 use crate::http::client::{Client, RowSink};
 use crate::http::points::literal;
 use crate::http::request::Request;
@@ -45,7 +46,7 @@ pub async fn check_may_plan_as(viewer: &mut Client, author: &str) -> Result<()> 
 
 /// The result of the last statement; with the parameter `explain`, the plan of the only one. With `stream`, the rows of a
 /// large result go ahead of the answer in `lines`. With `read_only`, the statements can have no effect. With `own`, the
-/// console has written them itself.
+/// console has written them itself. The answer to a failed run says what it has committed.
 pub async fn run(
     client: &mut Client,
     request: &Request,
@@ -60,17 +61,26 @@ pub async fn run(
     if request.parameter("own").is_none() {
         client.worker.sql_session().set_author(Author::User);
     }
-    let done = last_result(client, prefix, &expansion.sql, is_read_only, lines).await.map_err(|mut error| {
+    let mut committed = Committed::default();
+    let done = last_result(client, prefix, &expansion.sql, is_read_only, lines, &mut committed).await;
+    let done = done.map_err(|mut error| {
         let position = error.position.and_then(|position| position.checked_sub(prefix.len() as u32));
         error.position = position.map(|position| expansion.written_position(position));
         error
     });
-    let mut result = client.end(done).await?;
+    let done = client.end(done).await;
     let sql_session = client.worker.sql_session();
-    if sql_session.transaction_status() != TransactionStatus::Idle {
-        let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the transaction was left open, and is rolled back");
-        return Err(error.hint("Each run has a session of its own: end it with COMMIT."));
-    }
+    let done = match done {
+        Ok(_) if sql_session.transaction_status() != TransactionStatus::Idle => {
+            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the transaction was left open, and is rolled back")
+                .hint("Each run has a session of its own: end it with COMMIT."))
+        }
+        done => done,
+    };
+    let mut result = match done {
+        Ok(result) => result,
+        Err(error) => return Ok(failure_after(&error, committed.described(sql_session.take_committed()))),
+    };
     result["notices"] = sql_session.take_notices().into_iter().map(|notice| notice.message).collect();
     result["uses_range"] = expansion.uses_range().into();
     let (leader, coordinators) = process.leadership();
@@ -84,6 +94,7 @@ async fn last_result(
     sql: &str,
     is_read_only: bool,
     mut lines: Option<Lines>,
+    committed: &mut Committed,
 ) -> Result<Value> {
     let (statements, explains) = (client.worker.sql_session().parse(&[prefix, sql].concat())?, !prefix.is_empty());
     if explains && statements.len() != 1 {
@@ -100,6 +111,7 @@ async fn last_result(
     for (number, statement) in (1..).zip(&statements) {
         shown = Shown::new(lines.take_if(|_| number == statements.len()));
         (tag, columns) = client.execute(statement, Vec::new(), &mut shown).await?;
+        committed.note(&tag, client.worker.sql_session().take_committed());
     }
     if is_read_only {
         client.run("ROLLBACK", Vec::new()).await?;

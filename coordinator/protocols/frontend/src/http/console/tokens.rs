@@ -41,6 +41,7 @@ impl Tokens {
         let login = self.0.lock().get(token).filter(|(_, end)| *end > now).map(|(login, _)| login.clone());
         login.ok_or_else(|| {
             Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, "the login has expired: log in again")
+                .detail("A login ends after 12 hours, and when the server restarts.")
         })
     }
 
