@@ -7,7 +7,8 @@ import { compareNames, count, inChosenZone, literal, size } from "../values.js";
 /** @import { Row } from "../server.js" */
 
 const NAME = "pg_catalog.quote_ident(table_schema) || '.' || pg_catalog.quote_ident(table_name)";
-const HYPERTABLES = `SELECT ${NAME} FROM seriatim_information.replicas WHERE chunk_name IS NOT NULL GROUP BY 1 ORDER BY pg_catalog.count(*) DESC, 1`;
+const HYPERTABLES = `SELECT ${NAME}, table_schema || '.' || table_name FROM seriatim_information.replicas
+  WHERE chunk_name IS NOT NULL GROUP BY 1, 2 ORDER BY pg_catalog.count(*) DESC, 1`;
 const SLICES_MAX = 200;
 
 /** @param {string} table */
@@ -43,15 +44,21 @@ function map(replicas) {
   return [...lanes, element("div", { class: "scale" }, ...scale.map(quiet))];
 }
 
-export async function showChunks() {
-  const tables = (await lookUp(HYPERTABLES)).rows.map(String);
+/** @param {Set<string | null>} listed The tables that the role is shown, as `schema.name` without quotes. */
+export async function showChunks(listed) {
+  const tables = (await lookUp(HYPERTABLES)).rows.filter(([, name]) => listed.has(name)).map(([sql]) => String(sql));
   const choice = field("mapped");
   byId("chunks").hidden = tables.length === 0;
   // Replacing the options would close the list while somebody chooses.
   if (document.activeElement !== choice) choice.replaceChildren(...tables.map((name) => new Option(name, name, false, name === choice.value)));
+  await showChosen();
+}
+
+async function showChosen() {
+  const choice = field("mapped");
   const table = choice.value;
   const rows = table ? (await lookUp(replicasOf(table))).rows : [];
   if (table === choice.value) byId("map").replaceChildren(...(rows.length ? map(rows) : []));
 }
 
-byId("mapped").onchange = () => showChunks().catch(report);
+byId("mapped").onchange = () => showChosen().catch(report);

@@ -48,7 +48,7 @@ export async function showGraphs() {
   await catchUp();
   const servers = [...byServer].sort(([a], [b]) => a - b);
   if (servers.length === 0) return;
-  const lines = servers.map(([server]) => ({ name: `server ${server}` }));
+  const lines = servers.map(([server]) => ({ name: `member ${server}` }));
   if (plotted !== JSON.stringify(lines)) {
     plotted = JSON.stringify(lines);
     const places = GRAPHS.map(() => element("div", {}));

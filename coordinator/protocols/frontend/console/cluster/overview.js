@@ -1,7 +1,7 @@
 // The Cluster tab: servers, nodes, tables, jobs, backups and replication slots.
 
 import { byId, element, showFigures } from "../elements.js";
-import { BOOKKEEPING } from "../schema.js";
+import { BOOKKEEPING, IS_USABLE } from "../schema.js";
 import { lookUp } from "../server.js";
 import { showTable } from "../table.js";
 import { count, size, withoutFraction } from "../values.js";
@@ -10,7 +10,12 @@ import { fetchSamples } from "./graphs.js";
 import { showStatus } from "./status.js";
 import { showTier } from "./tier.js";
 
-const SERVERS = `SELECT server::text AS "Server", CASE WHEN NOT up THEN 'down' WHEN leaving THEN 'leaving' ELSE 'up' END AS "State",
+/** A member of `pg_monitor` sees all tables and jobs. Any other role sees the tables that it may use with their jobs, and its own jobs. */
+const IS_MONITOR = "pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE')";
+const USABLE = `SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+  WHERE c.relkind IN ('r', 'p', 'v', 'm') AND ${IS_USABLE}`;
+/** The problems and `seriatim status` call a server by its `--member`. */
+const SERVERS = `SELECT server::text AS "Member", CASE WHEN NOT up THEN 'down' WHEN leaving THEN 'leaving' ELSE 'up' END AS "State",
     CASE role WHEN 'voter' THEN 'follower' ELSE role END AS "Role", address AS "Address", data_node AS "Data node", version AS "Version"
   FROM seriatim_information.servers ORDER BY server`;
 /** The further columns of a server, and their fields in its latest sample. */
@@ -22,11 +27,15 @@ const TABLES = `SELECT table_schema || '.' || table_name AS "Table", pg_catalog.
     pg_catalog.sum(n) AS "Rows", pg_catalog.sum(bytes) AS "Disk"
   FROM (SELECT table_schema, table_name, pg_catalog.count(CASE WHEN state = 'in sync' AND node_up THEN 1 END) AS copies,
       pg_catalog.max(num_rows) AS n, pg_catalog.sum(total_bytes) AS bytes
-    FROM seriatim_information.replicas WHERE table_name !~ ${BOOKKEEPING}
+    FROM seriatim_information.replicas LEFT JOIN (${USABLE}) u ON u.nspname = table_schema AND u.relname = table_name
+    WHERE table_name !~ ${BOOKKEEPING} AND (u.relname IS NOT NULL OR ${IS_MONITOR})
     GROUP BY table_schema, table_name, chunk_name) chunks GROUP BY 1 ORDER BY 1`;
 const JOBS = `SELECT j.application_name AS "Job", j.hypertable_name AS "Table", j.schedule_interval AS "Every", s.last_run_status AS "Last run",
     s.total_failures AS "Failures", s.next_start AS "Next start"
-  FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.job_stats s ON s.job_id = j.job_id ORDER BY j.job_id`;
+  FROM timescaledb_information.jobs j LEFT JOIN timescaledb_information.job_stats s ON s.job_id = j.job_id
+    LEFT JOIN (${USABLE}) u ON u.nspname = j.hypertable_schema AND u.relname = j.hypertable_name
+  WHERE u.relname IS NOT NULL OR ${IS_MONITOR} OR j.owner IN (SELECT rolname FROM pg_roles WHERE pg_catalog.pg_has_role(oid, 'USAGE'))
+  ORDER BY j.job_id`;
 const BACKUPS = `SELECT name AS "Policy", restorable_from AS "Restorable from", restorable_until AS "Restorable until",
     hold_given_up AS "Hold given up because", incomplete_tables AS "Tables with lost changes"
   FROM seriatim_information.backup_policies ORDER BY job_id`;
@@ -84,9 +93,9 @@ export async function showCluster() {
   showFigures(byId("figures"), figures);
   showTable(byId("servers"), servers, "", FORMATS);
   showTable(byId("nodes"), nodes, "None yet: see add_data_node.", FORMATS);
-  showTable(byId("tables"), tables, "No table of this database has rows yet.", FORMATS);
-  showTable(byId("jobs"), jobs, "No policies or jobs.", FORMATS);
+  showTable(byId("tables"), tables, "This database has no table with rows that you may use.", FORMATS);
+  showTable(byId("jobs"), jobs, "There are no policies or jobs that you may see.", FORMATS);
   showTable(byId("backups"), backups, "No backup policy: see add_backup_policy.", FORMATS);
   showTable(byId("slots"), slots, "No replication slots.", FORMATS);
-  await showChunks();
+  await showChunks(new Set(tables.rows.map(([name]) => name)));
 }
