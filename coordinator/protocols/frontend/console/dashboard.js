@@ -32,7 +32,7 @@ class Panel {
   /** @param {Fields} query */
   constructor(query) {
     this.#query = query;
-    this.#chart.choose(query.text, query.chart);
+    this.#chart.choose(query.text, query);
     const title = element("h2", {}, element("a", { href: linkToSaved(query), title: "Edit this query" }, query.name));
     this.card = element("section", { class: "card" }, title, this.#figure, this.#table, this.#note);
   }

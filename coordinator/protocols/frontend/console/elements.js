@@ -30,9 +30,29 @@ export function showFigures(list, figures) {
   list.replaceChildren(...Object.entries(figures).map(([name, value]) => element("div", { class: "card" }, element("dt", {}, name), element("dd", {}, value))));
 }
 
-/** @param {unknown} error Null removes the message. A request that the page has cancelled is no error. */
+/** @type {Map<string, unknown>} By the name of the tab. */
+const keptErrors = new Map();
+let shownTab = "";
+
+/** @param {unknown} error A request that the page has cancelled is no error. */
+const isCancellation = (error) => error instanceof Error && error.name === "AbortError";
+
+/** @param {unknown} error It is shown until the next one, or until the tab changes. Null removes it. */
 export function report(error) {
-  if (error instanceof Error && error.name === "AbortError") return;
-  byId("error").hidden = !error;
-  byId("error").textContent = error instanceof Error ? error.message : "";
+  if (isCancellation(error)) return;
+  const shown = error ?? keptErrors.get(shownTab);
+  byId("error").hidden = !shown;
+  byId("error").textContent = shown instanceof Error ? shown.message : "";
+}
+
+/** @type {(tab: string, error: unknown) => void} The error of a tab's last run stays with that tab, which may not be shown when it arrives. */
+export function reportIn(tab, error) {
+  keptErrors.set(tab, isCancellation(error) ? null : error);
+  if (tab === shownTab) report(null);
+}
+
+/** @param {string} tab */
+export function showErrorOf(tab) {
+  shownTab = tab;
+  report(null);
 }

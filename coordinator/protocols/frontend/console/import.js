@@ -1,7 +1,7 @@
 // The Import tab. A file is loaded only after a preview has shown how the server reads it with the same settings.
 
-import { button, byId, field, report } from "./elements.js";
-import { login, post } from "./server.js";
+import { button, byId, field, report, reportIn } from "./elements.js";
+import { doubtAbout, login, once, post } from "./server.js";
 import { showTable } from "./table.js";
 import { count } from "./values.js";
 import { openStatement } from "./workbench.js";
@@ -30,14 +30,14 @@ function flag(name, id) {
 /** @param {boolean} isPreview */
 async function send(isPreview) {
   discardPreview();
-  report(null);
+  reportIn("import", null);
   for (const id of ["report", "sample"]) byId(id).replaceChildren();
   const [file, table, sent] = [field("file").files?.[0], field("target").value, version];
   if (!file) throw new Error("Choose a file first.");
   if (file.size > FILE_BYTES_MAX) throw new Error("The file has more than 25 MB. Compress it with gzip or zip, or load it with seriatim import.");
   const options = [flag("time-zone", "zone"), flag("key", "import-key"), flag("duplicates", "duplicates"), field("flags").value].join(" ");
   byId("progress").textContent = isPreview ? "Reading…" : "Loading…";
-  const request = post("import", { name: file.name, table, options, dry_run: isPreview ? "yes" : "" }, { body: file });
+  const request = post("import", { name: file.name, table, options, dry_run: isPreview ? "yes" : "", ...(!isPreview && once()) }, { body: file });
   const answer = await (await request.finally(() => byId("progress").replaceChildren())).json();
   if (isPreview && sent !== version) return;
   byId("report").textContent = answer.report;
@@ -48,11 +48,14 @@ async function send(isPreview) {
   byId("progress").append(`${count(answer.loaded)} rows were loaded${replaced}. `, button("Show rows", () => openStatement(`SELECT * FROM ${relation} LIMIT 1000`)));
 }
 
+/** @param {boolean} isPreview */
+const start = (isPreview) => send(isPreview).catch((error) => reportIn("import", (!isPreview && doubtAbout(error)) || error));
+
 function previewNewFile() {
   const name = field("file").files?.[0]?.name ?? "";
   field("target").value = name.toLowerCase().replace(/\..*/, "").replace(/[^\p{L}\d]+/gu, "_").slice(0, 63) || "imported";
   for (const id of ["import-key", "duplicates"]) field(id).value = "";
-  send(true).catch(report);
+  start(true);
 }
 
 export async function showImport() {
@@ -61,10 +64,10 @@ export async function showImport() {
 
 byId("upload").oninput = discardPreview;
 byId("file").onchange = previewNewFile;
-byId("load").onclick = () => send(false).catch(report);
+byId("load").onclick = () => start(false);
 byId("upload").onsubmit = (event) => {
   event.preventDefault();
-  send(true).catch(report);
+  start(true);
 };
 
 /** @param {DragEvent} event */

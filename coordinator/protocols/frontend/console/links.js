@@ -13,13 +13,20 @@ export const currentTab = () => location.hash.slice(1).split("?")[0];
 /** @returns {Fields} */
 export const linkedFields = () => Object.fromEntries(new URLSearchParams(location.hash.slice(currentTab().length + 1)));
 
+/** The browser's history outlives a login. So each of its entries notes the role that first saw it, and loses its link under any other role. */
+export function claimLink() {
+  if (!login) return;
+  const isForeign = history.state !== null && history.state.user !== login.user;
+  history.replaceState({ user: login.user }, "", isForeign ? `#${currentTab()}` : location.href);
+}
+
 /** @type {(tab: string, fields: Fields) => string} */
 export const linkTo = (tab, fields) => `#${tab}?${new URLSearchParams(Object.entries(fields).filter(([, value]) => value))}`;
 
 /** @type {(tab: string, fields: Fields | null) => void} Puts a link into the address bar while its tab is shown. Null removes it. */
 export function showLink(tab, fields) {
   const link = fields ? linkTo(tab, { ...fields, db: login?.database ?? "", ...choice }) : `#${tab}`;
-  if (currentTab() === tab && location.hash !== link) history.replaceState(null, "", link);
+  if (currentTab() === tab && location.hash !== link) history.replaceState(history.state, "", link);
 }
 
 /** @type {(control: HTMLElement, tab: string, fields: Fields) => Promise<void>} */

@@ -10,7 +10,7 @@ import { compareNames } from "./values.js";
 const dialog = /** @type {HTMLDialogElement} */ (byId("saving"));
 
 /** @param {Fields} query */
-export const linkToSaved = ({ language, name, text, chart, instant }) => linkTo(language, { name, text, chart, instant });
+export const linkToSaved = ({ language, name, text, chart, series, instant }) => linkTo(language, { name, text, chart, series, instant });
 
 /** @param {Fields} query */
 function entry(query) {

@@ -78,25 +78,27 @@ export function size(bytes) {
 /** @param {string} text */
 export const literal = (text) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
 
-/**
- * A spreadsheet takes a field for a formula if it begins with one of a few signs, so these fields get an apostrophe. Numbers do not.
- * @param {string | null} value
- * @param {boolean} isNumeric
- */
-function csvField(value, isNumeric) {
-  if (value === null) return "";
-  if (isNumeric && Number.isFinite(Number(value))) return value;
-  const text = /^(\s*[-=+@＝＋－＠]|[\t\r\n])/.test(value) ? `'${value}` : value;
-  return /^$|[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-}
+/** A spreadsheet would run such a text. Leading apostrophes are included, so that the importer can tell which one to remove. */
+const FORMULA = /^'*(\s*[-=+@＝＋－＠]|[\t\r\n])/;
+/** Values of these types are written as they are, provided that they have only the characters of numbers and times. */
+const BARE_TYPES = /^(smallint|integer|bigint|real|double precision|numeric|boolean|date|time|timestamp|interval|jsonb?)($|[ (])/;
+const BARE_VALUE = /^[-\w][-+\w :.]*$/;
 
 /**
- * The byte order mark tells Excel that the file is UTF-8.
+ * Texts are quoted, and get an apostrophe if they look like formulas. The byte order mark tells Excel that the file is UTF-8.
  * @param {Rows} result
  */
 export function csv({ columns, rows }) {
-  const numeric = columns.map(isNumber);
-  const header = columns.map(({ name }) => csvField(name, false)).join(",");
-  const lines = rows.map((row) => `${row.map((value, at) => csvField(value, numeric[at])).join(",")}\r\n`);
-  return new Blob([`\ufeff${header}\r\n`, lines.join("")], { type: "text/csv" });
+  let guardedCount = 0;
+  /** @type {(value: string | null, mayBeBare: boolean) => string} */
+  const written = (value, mayBeBare) => {
+    if (value === null || (mayBeBare && BARE_VALUE.test(value))) return value ?? "";
+    const isFormula = FORMULA.test(value);
+    if (isFormula) guardedCount++;
+    return `"${isFormula ? "'" : ""}${value.replaceAll('"', '""')}"`;
+  };
+  const bare = columns.map(({ type }) => BARE_TYPES.test(type));
+  const header = columns.map(({ name }) => written(name, false)).join(",");
+  const lines = rows.map((row) => `${row.map((value, at) => written(value, bare[at])).join(",")}\r\n`);
+  return { file: new Blob([`\ufeff${header}\r\n`, lines.join("")], { type: "text/csv" }), guardedCount };
 }

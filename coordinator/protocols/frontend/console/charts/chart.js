@@ -3,12 +3,15 @@
 import { button, element, quiet } from "../elements.js";
 import { zoomTo } from "../range.js";
 import { isShape } from "../shapes.js";
-import { isTime } from "../values.js";
+import { isNumber, isTime } from "../values.js";
+import { withGaps } from "./gaps.js";
+import { candidates, layerLabels, lineLabels } from "./labels.js";
 import { layersOf } from "./layers.js";
 import { ShapeMap } from "./map.js";
 import { aligned, plot } from "./plot.js";
-import { candleOrder, namesCandles, rightColumns, seriesOf, withGaps } from "./series.js";
+import { candleOrder, namesCandles, rightColumns, seriesOf } from "./series.js";
 
+/** @import { Fields } from "../links.js" */
 /** @import { Span } from "../range.js" */
 /** @import { Answer } from "../server.js" */
 
@@ -25,7 +28,9 @@ function kindsFor({ columns, rows }, hasSeries) {
 export class Chart {
   /** A key of `kindsFor`. With any other text, the result's columns decide. */
   #kind = "";
-  /** @type {{text: string, columns?: string, names?: string[]}} The query that the kind and the axes were chosen for. */
+  /** The names of the columns that the viewer has chosen as labels, as a JSON array. With any other text, the result decides. */
+  #labels = "";
+  /** @type {{text: string, columns?: string, names?: string[]}} The query that the kind, the labels and the axes were chosen for. */
   #query = { text: "" };
   #figure;
   #options;
@@ -38,29 +43,40 @@ export class Chart {
 
   /**
    * @param {HTMLElement} figure
-   * @param {{height: number, kindChanged?: () => void}} options A chart without the listener has no controls.
+   * @param {{height: number, choiceChanged?: () => void}} options A chart without the listener has no controls.
    */
   constructor(figure, options) {
     this.#figure = figure;
     this.#options = options;
   }
 
-  /** @type {(text: string, kind?: string) => void} Begins anew with a query and its kind of chart. */
-  choose(text, kind = "") {
-    [this.#query, this.#kind] = [{ text }, kind];
+  /** @type {(text: string, choices?: Fields) => void} Begins anew with a query, and with what `choicesFor` once gave for it. */
+  choose(text, { chart = "", series = "" } = {}) {
+    [this.#query, this.#kind, this.#labels] = [{ text }, chart, series];
     this.#sides.clear();
   }
 
-  /** @param {string} text */
-  kindOf(text) {
-    return text.trim() === this.#query.text.trim() ? this.#kind : "";
+  /** @type {(text: string) => Fields} What a link or a saved query keeps of the chart. */
+  choicesFor(text) {
+    return text.trim() === this.#query.text.trim() ? { chart: this.#kind, series: this.#labels } : { chart: "", series: "" };
   }
 
-  /** @type {(text: string, columns: string, names: string[]) => void} An edited query keeps the choices if it has the same columns, and one of the same series. */
+  /** @param {Answer} result Returns null unless the viewer has chosen labels, and the result has them. */
+  #chosenLabels(result) {
+    try {
+      /** @type {string[]} */
+      const names = JSON.parse(this.#labels);
+      const places = names.map((name) => candidates(result).find((at) => result.columns[at].name === name) ?? -1);
+      return places.includes(-1) ? null : places;
+    } catch {
+      return null;
+    }
+  }
+
+  /** @type {(text: string, columns: string, names: string[]) => void} An edited query with the same columns keeps its labels. It keeps the other choices if it has one of the same series. */
   #follow(text, columns, names) {
     const former = this.#query;
-    const isAlike = columns === former.columns && names.some((name) => former.names?.includes(name));
-    if (text !== former.text && !isAlike) this.choose(text);
+    if (text !== former.text && !names.some((name) => former.names?.includes(name))) this.choose(text, { series: this.#labels });
     this.#query = { text, columns, names };
   }
 
@@ -76,17 +92,29 @@ export class Chart {
    * @param {Span} [span] The page's time range, which zooming then changes.
    */
   show(text, result, span) {
-    const { series: all, isPartial, hasZone } = seriesOf(result);
-    this.#follow(text, JSON.stringify(result.columns), all.map(({ name }) => name));
-    const kinds = kindsFor(result, all.some(({ points }) => points.filter(([, value]) => value !== null).length > (this.#kind ? 0 : 1)));
+    const columns = JSON.stringify(result.columns);
+    if (text !== this.#query.text && columns !== this.#query.columns) this.choose(text);
+    const chosen = this.#chosenLabels(result);
+    const labels = chosen ?? lineLabels(result);
+    const { series: all, isPartial, hasZone } = seriesOf(result, labels);
+    this.#follow(text, columns, all.map(({ name }) => name));
+    const pointsMax = Math.max(0, ...all.map(({ points }) => points.filter(([, value]) => value !== null).length));
+    const isWorthDrawing = pointsMax > (this.#kind || chosen ? 0 : 1);
+    // Labels can split many rows into single points. The viewer then needs the controls to choose other labels.
+    const kinds = kindsFor(result, isWorthDrawing || Boolean(pointsMax && all.length > 2 && labels.length && this.#options.choiceChanged));
     const [first] = Object.keys(kinds);
     if (first === "table") {
       this.clear();
       return false;
     }
-    const wanted = Object.hasOwn(kinds, this.#kind) ? this.#kind : first === "lines" && namesCandles(result) ? "candles" : first;
+    const suited = first !== "lines" ? first : !isWorthDrawing ? "table" : namesCandles(result) ? "candles" : first;
+    const wanted = Object.hasOwn(kinds, this.#kind) ? this.#kind : suited;
     const redraw = () => this.show(text, result, span);
-    if (wanted === "tracks" || wanted === "map") return this.#showMap(result, wanted === "tracks", this.#controls(kinds, wanted, [], true, redraw));
+    if (wanted === "tracks" || wanted === "map") {
+      const names = chosen ?? layerLabels(result);
+      const controls = [...this.#controls(kinds, wanted, [], true, redraw), ...this.#labelControls(result, candidates(result), names, redraw)];
+      return this.#showMap(layersOf(result, wanted === "tracks", names), result, controls);
+    }
     this.#map = null;
     const candles = candleOrder(all, result);
     const kind = wanted === "candles" && !candles ? "lines" : wanted;
@@ -104,23 +132,26 @@ export class Chart {
       hasRepeats && "Some rows share a time, and not all of their values may be drawn.",
       !isInSpan && !result.uses_range && "No row is in the time range, so all rows are drawn.",
     ].filter(Boolean);
-    const layout = JSON.stringify([kind, lines, hasZone, notes]);
+    const layout = JSON.stringify([kind, lines, labels, hasZone, notes]);
     if (this.#shown?.layout !== layout) {
       const place = element("div", {});
       const controls = this.#controls(kinds, wanted, lines.slice(fixed), !span && kind !== "table", redraw);
+      // The last number must remain to be drawn.
+      const numbers = [...result.columns.keys()].filter((at) => isNumber(result.columns[at]) && !labels.includes(at));
+      const offered = candidates(result).filter((at) => numbers.length > 1 || at !== numbers[0]);
+      if (kind !== "table") controls.push(...this.#labelControls(result, offered, labels, redraw));
       this.#figure.replaceChildren(place, element("figcaption", {}, ...controls, quiet(notes.join(" "))));
       this.#shown = kind === "table" ? null : { layout, drawn: plot(place, lines, { height: this.#options.height, kind, hasZone, zoom: span && zoomTo }) };
     }
     // The server has compared times without a zone in the zone of its session, which may not be UTC.
     const clips = hasZone || !result.uses_range;
-    const findsGaps = kind === "lines" && !result.step;
-    this.#shown?.drawn.update(aligned(series.map(({ points }) => (findsGaps ? withGaps(points) : points)), result.step), isInSpan ? span : undefined, clips);
+    const points = kind === "lines" && !result.step ? withGaps(series) : series.map(({ points }) => points);
+    this.#shown?.drawn.update(aligned(points, result.step), isInSpan ? span : undefined, clips);
     return this.#shown !== null;
   }
 
-  /** @type {(result: Answer, hasTracks: boolean, controls: (Node | string)[]) => boolean} */
-  #showMap(result, hasTracks, controls) {
-    const shapes = layersOf(result, hasTracks);
+  /** @type {(shapes: ReturnType<typeof layersOf>, result: Answer, controls: (Node | string)[]) => boolean} */
+  #showMap(shapes, result, controls) {
     this.#shown = null;
     const map = (this.#map = shapes.layers.length ? (this.#map ?? new ShapeMap(MAP_HEIGHT_FACTOR * this.#options.height)) : null);
     const note = shapes.notes.join(" ") || (map ? "" : "All shapes are empty.");
@@ -131,13 +162,13 @@ export class Chart {
 
   /** @type {(offered: Record<string, string>, kind: string, lines: {title: string, isRight: boolean}[], hasOwnZoom: boolean, redraw: () => void) => (Node | string)[]} */
   #controls(offered, kind, lines, hasOwnZoom, redraw) {
-    if (!this.#options.kindChanged) return [];
+    if (!this.#options.choiceChanged) return [];
     const kinds = element("select", { "aria-label": "Kind of chart" }, ...Object.entries(offered).map(([key, name]) => new Option(name, key, false, key === kind)));
     kinds.onchange = () => {
       this.#kind = kinds.value;
       redraw();
       this.#figure.querySelector("select")?.focus();
-      this.#options.kindChanged?.();
+      this.#options.choiceChanged?.();
     };
     const sides = [...new Map(lines.map(({ title, isRight }) => [title, isRight]))].map(([title, isRight]) => {
       const box = element("input", { type: "checkbox" });
@@ -151,5 +182,22 @@ export class Chart {
     const drawn = () => this.#map ?? this.#shown?.drawn;
     const zoom = [button("Zoom in", () => drawn()?.zoomIn()), button("Reset zoom", () => drawn()?.reset())];
     return [kinds, ...(hasOwnZoom ? zoom : []), ...(sides.length > 1 || lines[0]?.isRight ? ["Right axis:", ...sides] : [])];
+  }
+
+  /** @type {(result: Answer, offered: number[], labels: number[], redraw: () => void) => HTMLElement[]} PromQL names its series itself. */
+  #labelControls({ columns, step }, offered, labels, redraw) {
+    if (!this.#options.choiceChanged || step || offered.length === 0) return [];
+    const boxes = offered.map((at, rank) => {
+      const box = element("input", { type: "checkbox" });
+      box.checked = labels.includes(at);
+      box.onchange = () => {
+        this.#labels = JSON.stringify(offered.filter((other) => (other === at ? box.checked : labels.includes(other))).map((other) => columns[other].name));
+        redraw();
+        this.#figure.querySelector("[role=group]")?.querySelectorAll("input")[rank]?.focus();
+        this.#options.choiceChanged?.();
+      };
+      return element("label", {}, box, ` ${columns[at].name}`);
+    });
+    return [element("span", { role: "group", "aria-label": "Series by" }, "Series by:", ...boxes)];
   }
 }

@@ -1,7 +1,8 @@
 // A result as the layers of a map: one for each column of shapes and each combination of the labels.
 
 import { isShape, readShape } from "../shapes.js";
-import { count, isNumber, isTime, seconds } from "../values.js";
+import { count, isTime, seconds } from "../values.js";
+import { layerLabels } from "./labels.js";
 
 /** @import { Row, Rows } from "../server.js" */
 /** @import { Shape } from "../shapes.js" */
@@ -29,13 +30,6 @@ function boundsOf(paths) {
     for (const [x, y] of path) [west, east, south, north] = [Math.min(west, x), Math.max(east, x), Math.min(south, y), Math.max(north, y)];
   }
   return { west, east, south, north };
-}
-
-/** @param {Rows} result Numbers are measurements unless they look like ids. */
-function labelColumns({ columns, rows }) {
-  const others = [...columns.keys()].filter((at) => !isShape(columns[at]) && !isTime(columns[at]));
-  const labels = others.filter((at) => !isNumber(columns[at]) || /_id$/i.test(columns[at].name));
-  return labels.length ? labels : others.slice(0, 1).filter((at) => /int/.test(columns[at].type) && new Set(rows.map((row) => row[at])).size <= rows.length / 2);
 }
 
 /** @type {(shape: Shape, row: Row) => Mark[]} */
@@ -108,10 +102,13 @@ function cutAtEdges(track, middle) {
   return paths;
 }
 
-/** @param {Rows} result */
-function readGroups({ columns, rows }) {
+/**
+ * @param {Rows} result
+ * @param {number[]} labels
+ */
+function readGroups({ columns, rows }, labels) {
   const drawn = [...columns.keys()].filter((at) => isShape(columns[at]));
-  const [time, labels] = [columns.findIndex(isTime), drawn.length ? labelColumns({ columns, rows }) : []];
+  const time = columns.findIndex(isTime);
   /** @type {Map<string, {name: string, marks: Mark[], visits: {moment: number, point: number[]}[], seen: Set<string>}>} */
   const groups = new Map();
   /** @type {Set<string>} */
@@ -152,8 +149,8 @@ function readGroups({ columns, rows }) {
  * @param {Rows} result
  * @param {boolean} hasTracks Whether points that have a time are joined.
  */
-export function layersOf(result, hasTracks) {
-  const { groups, isInDegrees, notes } = readGroups(result);
+export function layersOf(result, hasTracks, labels = layerLabels(result)) {
+  const { groups, isInDegrees, notes } = readGroups(result, labels);
   /** @type {Layer[]} */
   const layers = groups.map(({ name, marks, visits }) => {
     const timed = visits.filter(({ moment }) => hasTracks && !Number.isNaN(moment)).sort((a, b) => a.moment - b.moment);

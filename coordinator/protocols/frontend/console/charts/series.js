@@ -1,7 +1,7 @@
-// A result as lines over time: one for each column of numbers and each combination of the other columns.
+// A result as lines over time: one for each column of numbers and each combination of the labels.
 
-import { isShape } from "../shapes.js";
 import { hasZone, isNumber, isTime, seconds } from "../values.js";
+import { isId } from "./labels.js";
 
 /** @import { Rows } from "../server.js" */
 /** @typedef {{name: string, column: number, points: [number, number | null][]}} Series */
@@ -10,38 +10,24 @@ const PRICES = ["open", "high", "low", "close"];
 export const SERIES_MAX = 24;
 /** Columns get separate axes when their values differ by more than this factor. */
 const AXIS_FACTOR = 10;
-/** A distance between two times is compared with this many on each side, because a sensor may change its pace. */
-const NEIGHBOURS = 10;
-/** Distances are regular if their quartiles differ by no more than this factor. */
-const JITTER_FACTOR = 1.25;
-/** A gap is so many times longer than the usual distance. */
-const GAP_FACTORS = { regular: 1.75, irregular: 6 };
 
 /**
- * The columns that are drawn. If times repeat and no text tells their rows apart, the first integer is taken for an id.
+ * Ids are not drawn, unless there is no other number.
  * @param {Rows} result
- * @param {number} time
+ * @param {number[]} labelColumns
  */
-function drawnColumns({ columns, rows }, time) {
-  const numbers = [...columns.keys()].filter((at) => isNumber(columns[at]));
-  const mayBeId = numbers.length > 1 && numbers.length === columns.filter((column) => !isShape(column)).length - 1 && /int/.test(columns[numbers[0]].type);
-  /** @param {number} at */
-  const repeats = (at) => new Set(rows.map((row) => row[at])).size <= rows.length / 2;
-  return mayBeId && repeats(time) && repeats(numbers[0]) ? numbers.slice(1) : numbers;
-}
-
-/** @param {Rows} result */
-export function seriesOf({ columns, rows }) {
+export function seriesOf({ columns, rows }, labelColumns) {
   const time = columns.findIndex(isTime);
-  const drawn = time < 0 ? [] : drawnColumns({ columns, rows }, time);
-  const isLabel = columns.map((column, at) => at !== time && !drawn.includes(at) && !isShape(column));
+  const numbers = [...columns.keys()].filter((at) => time >= 0 && isNumber(columns[at]) && !labelColumns.includes(at));
+  const measured = numbers.filter((at) => !isId(columns[at]));
+  const drawn = measured.length ? measured : numbers;
   /** @type {Map<string, Series[]>} */
   const groups = new Map();
   let isPartial = drawn.length > SERIES_MAX;
   for (const row of drawn.length ? rows : []) {
     const moment = seconds(row[time]);
     if (Number.isNaN(moment)) continue;
-    const labels = row.filter((_, at) => isLabel[at]);
+    const labels = labelColumns.map((at) => row[at]);
     const key = JSON.stringify(labels);
     if (!groups.has(key) && (groups.size === 0 || (groups.size + 1) * drawn.length <= SERIES_MAX)) {
       /** @param {number} at */
@@ -57,23 +43,6 @@ export function seriesOf({ columns, rows }) {
   const series = [...groups.values()].flat();
   for (const { points } of series) points.sort(([a], [b]) => a - b);
   return { series, isPartial, hasZone: time >= 0 && hasZone(columns[time]) };
-}
-
-/** @type {(points: Series["points"]) => Series["points"]} Adds a null, which interrupts a line, wherever rows are missing. */
-export function withGaps(points) {
-  const times = points.map(([time]) => time).filter((time, at, all) => time !== all[at - 1]);
-  const distances = new Float64Array(times.slice(1)).map((time, at) => time - times[at]);
-  const least = distances.reduce((a, b) => Math.min(a, b), Infinity);
-  /** @type {Series["points"]} */
-  const gaps = [];
-  for (const [at, distance] of distances.entries()) {
-    if (distance <= GAP_FACTORS.regular * least) continue;
-    const around = distances.slice(Math.max(0, at - NEIGHBOURS), at + NEIGHBOURS + 1).sort();
-    const [short, usual] = [0.25, 0.75].map((share) => around[Math.floor(share * (around.length - 1))]);
-    const isRegular = around.length > 2 && usual <= JITTER_FACTOR * short;
-    if (distance > usual * GAP_FACTORS[isRegular ? "regular" : "irregular"]) gaps.push([times[at] + usual, null]);
-  }
-  return points.concat(gaps).sort(([a], [b]) => a - b);
 }
 
 /** @type {(result: Rows) => number[]} The columns with names such as `open` or `open_price`, in the order of a candle. */

@@ -2,7 +2,7 @@
 
 import { Chart } from "../charts/chart.js";
 import { Editor } from "../editor.js";
-import { byId, field, report } from "../elements.js";
+import { byId, field, report, reportIn } from "../elements.js";
 import { copyLink, showLink } from "../links.js";
 import { choice, currentSpan } from "../range.js";
 import { offerToSave, syncSaved } from "../saved.js";
@@ -11,7 +11,7 @@ import { evaluate } from "./api.js";
 import { language, showMetrics } from "./metrics.js";
 
 const editor = new Editor(byId("expression"), { label: "Expression", hint: "sum by (job) (up)", run, changed: () => showLink("promql", null) });
-const chart = new Chart(byId("curves"), { height: 300, kindChanged: () => showLink("promql", fields()) });
+const chart = new Chart(byId("curves"), { height: 300, choiceChanged: () => showLink("promql", fields()) });
 let running = new AbortController();
 /** The name under which the query was opened or saved. */
 let name = "";
@@ -19,7 +19,7 @@ let name = "";
 let evaluated = null;
 
 /** @returns {import("../links.js").Fields} */
-const fields = () => ({ name, text: editor.text(), chart: chart.kindOf(editor.text()), instant: field("instant").checked ? "yes" : "" });
+const fields = () => ({ name, text: editor.text(), ...chart.choicesFor(editor.text()), instant: field("instant").checked ? "yes" : "" });
 
 /** @param {import("../links.js").Fields} linked */
 export function openPromql(linked) {
@@ -27,7 +27,7 @@ export function openPromql(linked) {
   if (!linked.text) return;
   [name, field("instant").checked] = [linked.name ?? "", Boolean(linked.instant)];
   editor.replace(linked.text);
-  chart.choose(editor.text(), linked.chart);
+  chart.choose(editor.text(), linked);
   run();
 }
 
@@ -46,7 +46,7 @@ async function run() {
   running.abort();
   const [{ signal }, started, span] = [(running = new AbortController()), performance.now(), currentSpan()];
   evaluated = choice;
-  report(null);
+  reportIn("promql", null);
   showLink("promql", fields());
   chart.clear();
   byId("points").replaceChildren();
@@ -62,7 +62,7 @@ async function run() {
   } catch (error) {
     if (signal !== running.signal) return;
     say(signal.aborted ? "Cancelled" : "Failed");
-    report(error);
+    reportIn("promql", error);
   }
   byId("abort").hidden = true;
 }

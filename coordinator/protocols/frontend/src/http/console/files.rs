@@ -12,6 +12,8 @@ macro_rules! files {
 const PAGE: (&str, &str) = ("/", include_str!("../../../console/index.html"));
 const FILES: &[(&str, &str)] = files![
     "charts/chart.js",
+    "charts/gaps.js",
+    "charts/labels.js",
     "charts/layers.js",
     "charts/map.js",
     "charts/plot.js",
