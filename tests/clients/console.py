@@ -34,6 +34,18 @@ def enter(page: Page, field: str, text: str, key: str) -> None:
     page.keyboard.press(key)
 
 
+def log_in(page: Page, role: str) -> None:
+    """For a server that asks for no password."""
+    page.get_by_label("Role").fill(role)
+    page.get_by_role("button", name="Log in").click()
+    expect(page.locator("#who")).to_contain_text(role)
+
+
+def start(page: Page, sql: str) -> None:
+    page.get_by_label("Statements", exact=True).fill(sql)
+    page.get_by_role("button", name="Run", exact=True).click()
+
+
 def walk(page: Page, url: str, name: str) -> None:
     faults: list[object] = []
     page.on("pageerror", lambda error: faults.append(error))
@@ -66,6 +78,7 @@ def walk(page: Page, url: str, name: str) -> None:
     enter(page, "Statements", "SELECT pg_sleep(100)", "Control+Enter")
     tab_to(page, "Cancel")
     expect(page.get_by_role("status")).to_have_text("Cancelled")
+    expect(page.locator("#remark")).to_contain_text("already committed")
 
     page.get_by_role("link", name="Slow queries").press("Enter")
     row = page.get_by_role("row").filter(has_text="sum(load1)").first

@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from console import MARKUP, look
+from console import MARKUP, look, start
 from console_dashboard import CANDLES, HOUR, follow, save
 from playwright.sync_api import Page, expect
 from psycopg import Connection
@@ -18,8 +18,7 @@ BLANK = """canvas => {
 
 
 def run(page: Page, sql: str, rows_count: int) -> None:
-    page.get_by_label("Statements", exact=True).fill(sql)
-    page.get_by_role("button", name="Run", exact=True).click()
+    start(page, sql)
     expect(page.locator("#status")).to_contain_text(f"SELECT {rows_count} ")
 
 

@@ -24,6 +24,12 @@ fn the_demo_opens_a_console_that_queries_imports_and_cancels() {
     run("console_demo.py", &[crate::cluster::binary().get_program().to_string_lossy().into_owned()]);
 }
 
+#[test]
+#[ignore = "slow: it needs Chromium, and Python with psycopg and playwright"]
+fn the_console_misleads_nobody_about_data_roles_or_failures() {
+    run("console_embedded.py", &[crate::cluster::binary().get_program().to_string_lossy().into_owned()]);
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs clients: Python with psycopg, adbc, connectorx and polars"]
 async fn python_clients_read_back_what_they_wrote() {
