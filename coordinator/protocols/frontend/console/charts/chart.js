@@ -25,6 +25,12 @@ function kindsFor({ columns, rows }, hasSeries) {
   return { ...(hasShapes && columns.some(isTime) && { tracks: "Tracks" }), ...(hasShapes && { map: "Map" }), ...(hasSeries && PLOTS), table: "Table only" };
 }
 
+/** @type {(columns: Answer["columns"], at: number) => string} A join can give several columns the same name, so later ones get a number. */
+function uniqueName(columns, at) {
+  const earlier = columns.slice(0, at).filter(({ name }) => name === columns[at].name).length;
+  return earlier ? `${columns[at].name} (${earlier + 1})` : columns[at].name;
+}
+
 export class Chart {
   /** A key of `kindsFor`. With any other text, the result's columns decide. */
   #kind = "";
@@ -66,7 +72,7 @@ export class Chart {
     try {
       /** @type {string[]} */
       const names = JSON.parse(this.#labels);
-      const places = names.map((name) => candidates(result).find((at) => result.columns[at].name === name) ?? -1);
+      const places = names.map((name) => candidates(result).find((at) => uniqueName(result.columns, at) === name) ?? -1);
       return places.includes(-1) ? null : places;
     } catch {
       return null;
@@ -191,12 +197,12 @@ export class Chart {
       const box = element("input", { type: "checkbox" });
       box.checked = labels.includes(at);
       box.onchange = () => {
-        this.#labels = JSON.stringify(offered.filter((other) => (other === at ? box.checked : labels.includes(other))).map((other) => columns[other].name));
+        this.#labels = JSON.stringify(offered.filter((other) => (other === at ? box.checked : labels.includes(other))).map((other) => uniqueName(columns, other)));
         redraw();
         this.#figure.querySelector("[role=group]")?.querySelectorAll("input")[rank]?.focus();
         this.#options.choiceChanged?.();
       };
-      return element("label", {}, box, ` ${columns[at].name}`);
+      return element("label", {}, box, ` ${uniqueName(columns, at)}`);
     });
     return [element("span", { role: "group", "aria-label": "Series by" }, "Series by:", ...boxes)];
   }
