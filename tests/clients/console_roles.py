@@ -25,7 +25,7 @@ def the_cluster_tab_lists_the_tables_of_the_role(page, server):
         expect(page.locator("#mapped option")).to_have_text([f"public.{table}" for table in tables])
         expect(page.locator("#jobs td:nth-child(2)")).to_have_text(tables)
         expect(page.locator("#tables")).to_contain_text(f"public.{tables[0]}")
-    expect(page.locator("#tables td:first-child")).to_have_text(["public.weather"])
+    expect(page.locator("[data-view=cluster]")).not_to_contain_text("salaries")
     # The problems and `seriatim status` speak of "member 1".
     expect(page.locator("#servers th").first).to_have_text("Member")
     look(page, "guest")
@@ -52,7 +52,8 @@ def only_granted_columns_are_offered(page, server):
         "GRANT SELECT (name), UPDATE (remark) ON staff TO clerk",
     )
     become(page, "clerk")
-    page.locator("#schema summary").filter(has_text="staff").click()
+    page.get_by_label("Filter tables").fill("staff")
+    page.locator("#schema summary").click()
     expect(page.locator("#schema details > div")).to_have_text(["nametext", "remarktext, write only"])
     page.get_by_role("button", name="Show rows").click()
     expect(page.locator("#result td")).to_have_text(["Ann"])
