@@ -1,6 +1,6 @@
 // The dialog that lists a table's recent commits, and reverts one of them. A revert fires "revert".
 
-import { button, byId, quiet } from "./elements.js";
+import { button, byId, element, quiet } from "./elements.js";
 import { ask, doubtAbout, lookUp, once, post } from "./server.js";
 import { showTable } from "./table.js";
 import { count, inChosenZone, literal, timeText, withoutFraction } from "./values.js";
@@ -58,7 +58,7 @@ async function list(table, kindCount = FIRST_COUNT) {
   const total = Number(all.rows[0]?.at(-1) ?? 0);
   const part = `These are ${count(all.rows.length)} of ${count(total)} commits: the newest inserts, updates and deletes, and the largest. `;
   byId("commit-extent").replaceChildren(
-    ...(total > all.rows.length ? [part, button("Show more", () => list(table, 10 * kindCount), { class: "link" }), " "] : []),
+    ...(total > all.rows.length ? [part, button("Show more", () => list(table, 10 * kindCount), { class: "link" }), element("br", {})] : []),
     `${reach(seconds)} The list begins later if a column has got another type since.`,
   );
   showTable(byId("commit-list"), result, "The history has no commit of this table.", {

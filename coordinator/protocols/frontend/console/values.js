@@ -81,7 +81,7 @@ export const literal = (text) => `E'${text.replace(/['\\]/g, "$&$&")}'`;
 /** A spreadsheet would run such a text. Leading apostrophes are included, so that the importer can tell which one to remove. */
 const FORMULA = /^'*(\s*[-=+@＝＋－＠]|[\t\r\n])/;
 /** Values of these types are written as they are, provided that they have only the characters of numbers and times. */
-const BARE_TYPES = /^(smallint|integer|bigint|real|double precision|numeric|boolean|date|time|timestamp|interval|jsonb?)($|[ (])/;
+const BARE_TYPES = /^(smallint|integer|bigint|real|double precision|numeric|boolean|date|time|timestamp|interval|jsonb?|geometry|geography)($|[ (])/;
 const BARE_VALUE = /^[-\w][-+\w :.]*$/;
 
 /**
@@ -98,7 +98,7 @@ export function csv({ columns, rows }) {
     return `"${isFormula ? "'" : ""}${value.replaceAll('"', '""')}"`;
   };
   const bare = columns.map(({ type }) => BARE_TYPES.test(type));
-  const header = columns.map(({ name }) => written(name, false)).join(",");
+  const header = columns.map(({ name }) => written(name, /^[a-z_]\w*$/i.test(name))).join(",");
   const lines = rows.map((row) => `${row.map((value, at) => written(value, bare[at])).join(",")}\r\n`);
   return { file: new Blob([`\ufeff${header}\r\n`, lines.join("")], { type: "text/csv" }), guardedCount };
 }
