@@ -45,7 +45,8 @@ def a_download_is_imported_with_the_same_values(page, server):
         ) v (n, span, level, doc, is_on, note)"""
     )
     for columns, remark in [("n, span, level, doc", "^$"), ("*", "^2 texts have an apostrophe")]:
-        run(page, f"SELECT {columns} FROM exported ORDER BY n", 6)
+        # Without the semicolon, the editor's suggestions could cover the button.
+        run(page, f"SELECT {columns} FROM exported ORDER BY n;", 6)
         with page.expect_download() as download:
             page.get_by_role("button", name="Download CSV").click()
         expect(page.locator("#remark")).to_have_text(re.compile(remark))
