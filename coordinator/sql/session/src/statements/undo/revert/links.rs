@@ -33,7 +33,8 @@ pub(super) async fn linked_tables(
             let [from, to] = [table_of(session, catalog, parent)?, table_of(session, catalog, child)?];
             let (other, is_downward) = if parent == id { (to, true) } else { (from, false) };
             // The role may be unable to read another owner's table, so only a possible cascade is a reason to look there.
-            if !(is_downward && has_action(key)) && !catalog.acts_as(session.txn.current_user(), &other.owner) {
+            let is_reached_by_action = is_downward && has_action(key);
+            if !is_reached_by_action && !catalog.acts_as(session.txn.current_user(), &other.owner) {
                 continue;
             }
             let is_linked = match is_linked(session, [from, to], key, position).await {
