@@ -151,3 +151,31 @@ async fn a_database_belongs_to_the_first_tenant_that_writes_to_it() {
     port.post("/write?precision=s", &[south], "m v=22 2").is(204, "");
     assert_eq!(session.lines("SELECT v FROM m ORDER BY time").await, ["11", "22"]);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_header_of_thanos_names_a_tenant() {
+    let (_cluster, session, port) = started().await;
+    port.post("/write?precision=s", &["THANOS-TENANT: north"], "m v=1 1").is(204, "");
+    port.post("/write?precision=s", &["THANOS-TENANT: south"], "m v=2 1").is(403, "another tenant");
+    port.post("/write?precision=s", &["THANOS-TENANT: south", "X-Scope-OrgID: north"], "m v=3 1").is(400, "one tenant");
+    port.post("/write?precision=s", &["X-Scope-OrgID: north"], "m v=4 2").is(204, "");
+    assert_eq!(session.lines("SELECT v FROM m ORDER BY time").await, ["1", "4"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_second_organization_cannot_overwrite_the_first() {
+    let (_cluster, session, port) = started().await;
+    let path = |more: &str| format!("/api/v2/write?bucket=postgres&precision=s{more}");
+    port.post(&path("&org="), &[], "m v=1 1").is(204, "");
+    port.post(&path("&org=S%C3%BCd"), &[], "m v=2 2").is(204, "");
+    for other in ["&org=north", "&orgID=0a1b", "&org=&orgID=0a1b"] {
+        port.post(&path(other), &[], "m v=9 2").is(403, "another tenant");
+    }
+    port.post(&path("&org=S%C3%BCd"), &[], "m v=3 3").is(204, "");
+    port.post(&path("&org="), &[], "m v=4 4").is(204, "");
+    port.post(&path(""), &[], "m v=5 5").is(204, "");
+    session.run("ALTER DATABASE postgres RESET http.tenant").await;
+    port.post(&path("&org=any"), &["X-Scope-OrgID: north"], "m v=6 6").is(204, "");
+    port.post(&path("&org=any"), &["X-Scope-OrgID: south"], "m v=9 6").is(403, "another tenant");
+    assert_eq!(session.lines("SELECT v FROM m ORDER BY time").await, ["1", "2", "3", "4", "5", "6"]);
+}

@@ -250,7 +250,7 @@ pub async fn is_distrusted(client: &mut Client, table: &str) -> Result<bool> {
 /// `42501` if the request names another tenant than that of its database.
 pub async fn check_tenant(client: &mut Client, request: &Request) -> Result<()> {
     let Some(tenant) = request.tenant()? else { return Ok(()) };
-    let admitted = client.worker.sql_session().points()?.admit_tenant(tenant, false).await;
+    let admitted = client.worker.sql_session().points()?.admit_tenant(&tenant, false).await;
     client.end(admitted).await
 }
 
@@ -278,7 +278,7 @@ pub async fn store(client: &mut Client, tables: &[Points], request: &Request) ->
                 client.run(&format!("SET seriatim.idempotency_key = {}", literal(key)), Vec::new()).await?;
             }
             let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
-            if let Some(tenant) = tenant {
+            if let Some(tenant) = tenant.as_deref() {
                 watch.guard(sql_session.points()?.admit_tenant(tenant, true)).await?;
             }
             let left_out = watch.guard(sql_session.points()?.write_points(&client.schema, tables, known)).await?;

@@ -65,18 +65,28 @@ impl Request {
         self.parameter("rp").or_else(|| self.bucket_policy())
     }
 
-    /// The tenant, as Mimir, Cortex and Thanos name it.
+    /// The tenant, from the header of Mimir, Cortex or Thanos, or else InfluxDB's organization. The header comes first because many
+    /// InfluxDB clients have to send some organization, if only a placeholder.
     ///
     /// # Errors
-    /// `22P02` for several headers that differ, or a name that is too long or not ASCII.
-    pub fn tenant(&self) -> Result<Option<&str>> {
+    /// `22P02` for several headers that differ, or a name that is too long.
+    pub fn tenant(&self) -> Result<Option<String>> {
+        let refusal =
+            || invalid(format!("a request can name one tenant, in at most {TENANT_BYTES_MAX} bytes of UTF-8"));
         let mut all =
             TENANT_HEADERS.iter().flat_map(|name| self.0.headers.get_all(*name)).filter(|value| !value.is_empty());
-        let Some(first) = all.next() else { return Ok(None) };
-        match first.to_str() {
-            Ok(tenant) if tenant.len() <= TENANT_BYTES_MAX && all.all(|other| other == first) => Ok(Some(tenant)),
-            _ => Err(invalid(format!("a request can name one tenant, in at most {TENANT_BYTES_MAX} ASCII characters"))),
+        let first = all.next();
+        if all.any(|other| Some(other) != first) {
+            return Err(refusal());
         }
+        let tenant = match first {
+            Some(first) => Some(str::from_utf8(first.as_bytes()).map_err(|_| refusal())?.to_owned()),
+            None => self.parameter("orgID").or_else(|| self.parameter("org")),
+        };
+        if tenant.as_ref().is_some_and(|name| name.len() > TENANT_BYTES_MAX) {
+            return Err(refusal());
+        }
+        Ok(tenant)
     }
 
     fn bucket_policy(&self) -> Option<String> {
