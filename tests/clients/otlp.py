@@ -44,7 +44,9 @@ expected = [
     ("wait_seconds_sum", {}, 5),
 ]
 target = {"job": "shop/cart", "instance": "one"}
-assert rows == [(name, labels | target, value) for name, labels, value in expected], rows
+scoped = target | {"otel_scope_name": "test"}
+expected = [(name, labels | (target if name == "target_info" else scoped), value) for name, labels, value in expected]
+assert rows == expected, rows
 
 metadata = json.load(urllib.request.urlopen(f"{base}/api/v1/metadata"))["data"]
 assert metadata["http_sent_bytes_total"] == [{"type": "counter", "help": "Bytes sent.", "unit": "bytes"}], metadata

@@ -119,3 +119,33 @@ async fn a_role_at_its_limit_still_writes_to_known_series() {
     let stored = "SELECT string_agg(labels ->> 'job', '' ORDER BY _series), (SELECT sum(v) FROM m) FROM prometheus";
     assert_eq!(session.value(stored).await, "aaaabbccee|3");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn equal_series_of_different_scopes_stay_apart() {
+    let (_cluster, session, port) = started().await;
+    let metrics = |value: i64| json!([{"name": "m", "gauge": {"dataPoints": [{"asInt": value}]}}]);
+    let attributes = [attribute("pool.id", "7"), attribute("name", "dropped")];
+    let scopes = json!([
+        {"scope": {"name": "a"}, "metrics": metrics(1)},
+        {"scope": {"name": "b"}, "metrics": metrics(2)},
+        {"scope": {"name": "\0"}, "metrics": metrics(9)},
+        {"metrics": metrics(3)},
+        {"scope": {"name": "a", "version": "2"}, "metrics": metrics(4)},
+        {"scope": {"name": "a"}, "schemaUrl": "u", "metrics": metrics(5)},
+        {"scope": {"name": "a", "attributes": attributes}, "metrics": metrics(6)},
+    ]);
+    let resource = json!({"attributes": [attribute("service.name", "s"), attribute("os", "linux")]});
+    let body = json!({"resourceMetrics": [{"resource": resource, "scopeMetrics": scopes}]}).to_string();
+    let answer = port.post("/v1/metrics", &[JSON], &body).is(200, "");
+    let expected = [
+        r#"m{"job":"s","otel_scope_name":"a"}|1"#,
+        r#"m{"job":"s","otel_scope_name":"b"}|2"#,
+        r#"m{"job":"s"}|3"#,
+        r#"m{"job":"s","otel_scope_name":"a","otel_scope_version":"2"}|4"#,
+        r#"m{"job":"s","otel_scope_name":"a","otel_scope_schema_url":"u"}|5"#,
+        r#"m{"job":"s","otel_scope_name":"a","otel_scope_pool_id":"7"}|6"#,
+        r#"target_info{"job":"s","os":"linux"}|1"#,
+    ];
+    assert_eq!(session.lines("SELECT _series, value FROM prometheus ORDER BY metric, value").await, expected);
+    assert_eq!(answer.json()["partialSuccess"]["rejectedDataPoints"], "1");
+}

@@ -1,4 +1,4 @@
-//! The attributes of a resource or a data point, as labels.
+//! The attributes of a resource, a scope or a data point, as labels.
 
 use super::message::{Field, Node};
 use super::names;
@@ -29,6 +29,28 @@ pub fn labels(attributes: &Attributes<'_>) -> Option<Labels> {
         joined.push_str(value);
     }
     Some(labels)
+}
+
+/// The labels that identify the instrumentation scope of a `ScopeMetrics`. `None` if one cannot be a label.
+pub fn scope_labels(message: Node<'_>) -> Result<Option<Labels>> {
+    let scope = message.get((1, "scope"))?.unwrap_or(Node::Json("{}"));
+    let prefixed = |key: &str| format!("otel_scope_{key}");
+    let mut all = Attributes::new();
+    for (key, value) in read(scope, (3, "attributes"))? {
+        all.insert(Cow::Owned(prefixed(&key)), value);
+    }
+    let Some(mut found) = labels(&all) else { return Ok(None) };
+    // The specification drops the attributes that would get the names of these labels.
+    for (key, value) in [
+        ("name", scope.read((1, "name"), Node::text)?),
+        ("version", scope.read((2, "version"), Node::text)?),
+        ("schema_url", message.read((3, "schemaUrl"), Node::text)?),
+    ] {
+        found.insert(prefixed(key), value.into_owned());
+    }
+    found.retain(|_, value| !value.is_empty());
+    let is_valid = found.values().all(|value| !value.contains('\0'));
+    Ok(is_valid.then_some(found))
 }
 
 fn pairs(message: Node<'_>, field: Field, depth: usize) -> Result<Attributes<'_>> {

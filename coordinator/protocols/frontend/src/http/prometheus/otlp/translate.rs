@@ -20,7 +20,7 @@ const TARGET_INFO: &str = "target_info";
 const TARGET_INFO_STEP_MS: i64 = 150_000;
 const PARTS_MAX: usize = 10_000;
 const REASONS_MAX: usize = 100;
-/// The most that a resource, a name or a data point takes for each byte of its encoding, while it is translated.
+/// The most that a resource, a scope, a name or a data point takes for each byte of its encoding, while it is translated.
 const TRANSLATED_BYTES_PER_BYTE: usize = 40;
 const BAD_ATTRIBUTE: &str = "an attribute has a NUL character, or a key without letters and digits";
 
@@ -53,6 +53,10 @@ pub struct Translation {
     times_ms: BTreeSet<i64>,
     /// Why the points of the current resource are left out.
     resource_problem: Option<String>,
+    /// The labels of the current instrumentation scope.
+    scope: Labels,
+    /// Why the points of the current scope are left out.
+    scope_problem: Option<String>,
     buffer: String,
 }
 
@@ -75,6 +79,8 @@ impl Translation {
             target: Labels::new(),
             times_ms: BTreeSet::new(),
             resource_problem: None,
+            scope: Labels::new(),
+            scope_problem: None,
             buffer: String::new(),
         };
         request.each((1, "resourceMetrics"), |message| {
@@ -105,7 +111,11 @@ impl Translation {
         self.target =
             [("job".to_owned(), job), ("instance".to_owned(), instance.unwrap_or_default().into_owned())].into();
         self.target.retain(|_, value| !value.is_empty());
-        message.each((2, "scopeMetrics"), |scope| scope.each((2, "metrics"), |metric| self.add_metric(metric)))?;
+        message.each((2, "scopeMetrics"), |scope| {
+            let parts = [scope.get((1, "scope"))?, scope.get((3, "schemaUrl"))?];
+            let bytes_count = parts.into_iter().flatten().map(Node::bytes_count).sum::<usize>();
+            self.counted(bytes_count, |all| all.add_scope(scope))
+        })?;
 
         let times_ms = std::mem::take(&mut self.times_ms);
         let (Some(&first), Some(&last), false) = (times_ms.first(), times_ms.last(), others.is_empty()) else {
@@ -124,6 +134,17 @@ impl Translation {
             Some(_) => {}
             None => self.report(TARGET_INFO, BAD_ATTRIBUTE),
         }
+        Ok(())
+    }
+
+    /// Two libraries may report the same metric with the same attributes, so the scope's labels keep their series apart.
+    fn add_scope(&mut self, message: Node<'_>) -> Result<()> {
+        let read = attributes::scope_labels(message).and_then(|labels| labels.ok_or_else(|| invalid(BAD_ATTRIBUTE)));
+        self.scope_problem = read.as_ref().err().map(|error| error.message.clone());
+        self.scope = read.unwrap_or_default();
+        message.each((2, "metrics"), |metric| self.add_metric(metric))?;
+        // `target_info` describes the resource, and belongs to no scope.
+        self.scope.clear();
         Ok(())
     }
 
@@ -161,6 +182,7 @@ impl Translation {
         data.each((1, "dataPoints"), |point| {
             let why = match &name {
                 _ if self.resource_problem.is_some() => self.resource_problem.clone(),
+                _ if self.scope_problem.is_some() => self.scope_problem.clone(),
                 Ok(name) => match self.counted(point.bytes_count(), |all| all.add_point(name, kind, point)) {
                     Err(error) if error.code == SqlState::INVALID_TEXT_REPRESENTATION => Some(error.message),
                     added => added?.map(str::to_owned),
@@ -214,7 +236,7 @@ impl Translation {
         Ok(None)
     }
 
-    /// The series' `own` labels and those of the target replace `others` of the same names. Returns whether they are valid.
+    /// The series' `own` labels and those of the target and the scope replace `others` of the same names. Returns whether they are valid.
     fn add_series(
         &mut self,
         own: &[(&str, &str)],
@@ -222,8 +244,10 @@ impl Translation {
         samples: &[Sample],
         histogram: Option<HistogramSample>,
     ) -> Result<bool> {
-        let is_free = |name: &str| !self.target.contains_key(name) && own.iter().all(|own| own.0 != name);
-        let all = others.iter().filter(|(name, _)| is_free(name.as_str())).chain(&self.target);
+        let is_free = |name: &str| {
+            !self.target.contains_key(name) && !self.scope.contains_key(name) && own.iter().all(|own| own.0 != name)
+        };
+        let all = others.iter().filter(|(name, _)| is_free(name.as_str())).chain(&self.target).chain(&self.scope);
         let mut labels = own.to_vec();
         labels.extend(all.map(|(name, value)| (name.as_str(), value.as_str())));
         let Some(texts) = self.samples.add_labelled(&mut labels, samples, &mut self.buffer)? else { return Ok(false) };
