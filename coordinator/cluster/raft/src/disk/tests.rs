@@ -79,7 +79,10 @@ fn a_member_has_its_directory_for_itself_and_reads_its_own_format_only() {
     let mut older = whole.clone();
     older[8] = 3;
     vfs.set_contents(&path, &older);
-    assert_eq!(again().to_string(), "\"/raft/CATALOG\" has format version 3, this build reads version 22");
+    assert_eq!(
+        again().to_string(),
+        format!("\"/raft/CATALOG\" has format version 3, this build reads version {}", FORMAT.newest())
+    );
     // Every bit behind the version is checked.
     for bit in (12 * 8)..(whole.len() as u64 * 8) {
         vfs.set_contents(&path, &whole);

@@ -198,6 +198,9 @@ fn a_directory_of_an_older_version_is_refused_with_advice() {
     let genesis = || unreachable!("the directory is there");
     let error = try_open(Arc::new(vfs), 1, genesis).err().unwrap();
     assert_eq!(error.code, SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE);
-    assert_eq!(error.message, "\"/c/CATALOG\" has format version 3, this build reads version 22");
+    assert_eq!(
+        error.message,
+        format!("\"/c/CATALOG\" has format version 3, this build reads version {}", crate::FORMAT.newest())
+    );
     assert!(error.hint.unwrap().contains("or a newer one"));
 }
