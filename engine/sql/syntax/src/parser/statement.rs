@@ -167,7 +167,7 @@ mod tests {
             ("FETCH next", "FETCH NEXT FROM \"next\""),
             ("FETCH -1 c", "FETCH PRIOR IN c"),
             ("MOVE BACKWARD -2 c", "MOVE FORWARD +2 c"),
-            ("VACUUM (ANALYZE) a, s.b (x, y)", "VACUUM FULL FREEZE a, s.b"),
+            ("VACUUM (FULL, ANALYZE) a, s.b (x, y)", "VACUUM FULL FREEZE a, s.b"),
             ("ALTER TABLE t SET (tsdb.compress, x=-1)", "ALTER TABLE t SET (timescaledb.compress, x = '-1')"),
             ("CREATE SEQUENCE s START 5 INCREMENT -1", "CREATE SEQUENCE s START WITH 5 INCREMENT BY -1"),
             ("SELECT 1 INTO TEMP t UNION SELECT 2", "CREATE TEMP TABLE t AS SELECT 1 UNION SELECT 2"),

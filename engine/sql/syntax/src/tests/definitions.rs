@@ -162,7 +162,7 @@ text!(DdlStmt, |it| match it {
     DdlStmt::CreateFunction(it) => sql!(
         sql!(create(it.or_replace, false), either(it.is_procedure, "PROCEDURE", "FUNCTION"), it.name),
         sql!(enclosed(&it.parameters), clause("RETURNS ", &it.returns), clause("LANGUAGE ", &it.language)),
-        sql!(clause("AS ", it.body.as_deref().map(literal)), separated(&it.options, " "))
+        sql!(separated(&it.options, " "), body(it))
     ),
     DdlStmt::CreateAggregate(it) => {
         let aggregate = match it.aggregate.args.as_deref().zip(it.direct_count).map(|(all, at)| all.split_at(at)) {
@@ -287,6 +287,15 @@ text!(CreateStmt, |it| {
 
 text!(AttributeType, |it| sql!(it.type_name, clause("COLLATE ", &it.collation)));
 text!(ColumnDef, |it| sql!(it.name, it.type_name, clause("COLLATE ", &it.collation), of_column(&it.constraints)));
+
+fn body(routine: &CreateFunctionStmt) -> String {
+    let Some(text) = &routine.body else { return String::new() };
+    match routine.body_form {
+        BodyForm::Quoted => sql!("AS", literal(text)),
+        BodyForm::Return => text.replacen("SELECT", "RETURN", 1),
+        BodyForm::Atomic => sql!("BEGIN ATOMIC", text, "; END"),
+    }
+}
 
 fn of_column(constraints: &[Constraint]) -> impl Display {
     separated(constraints.iter().map(|own| constraint(own, false)), " ")

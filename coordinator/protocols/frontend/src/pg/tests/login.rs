@@ -59,11 +59,12 @@ async fn the_client_is_told_all_parameters_and_its_key() {
         raw.send(&startup(version, b"user\0trusty\0application_name\0it\0")).await;
         let messages = raw.until_ready().await;
         assert_eq!(kinds(&messages), format!("R{}KZ", "S".repeat(REPORTED_PARAMETERS.len())));
-        let names = messages[1..14].iter().map(|m| m.body.split(|byte| *byte == 0).next().unwrap().to_vec());
+        let key_at = 1 + REPORTED_PARAMETERS.len();
+        let names = messages[1..key_at].iter().map(|m| m.body.split(|byte| *byte == 0).next().unwrap().to_vec());
         assert!(names.eq(REPORTED_PARAMETERS.iter().map(|name| name.as_bytes().to_vec())));
         assert_eq!(messages[1].body, b"application_name\0it\0");
-        assert_eq!(messages[14].body.len(), 4 + key_bytes);
-        assert_eq!(messages[15].body, b"I");
+        assert_eq!(messages[key_at].body.len(), 4 + key_bytes);
+        assert_eq!(messages[key_at + 1].body, b"I");
     }
 }
 
