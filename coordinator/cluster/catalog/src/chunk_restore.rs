@@ -48,6 +48,8 @@ pub struct AggregateRepair {
     pub cleared: TimeRanges,
     /// Those among these whose earlier history and imported buckets are copied.
     pub copied: TimeRanges,
+    /// The spans in which all earlier partials were history, whatever their column `late` says.
+    pub closed: TimeRanges,
     /// Its own chunks that were dropped or lost.
     chunks: Vec<Arc<ChunkDef>>,
     is_revived: bool,
@@ -161,7 +163,14 @@ impl ChunkRestore {
     ) -> AggregateRepair {
         let (view, partials, bucket, now) =
             (aggregate.view, aggregate.partials, &aggregate.bucket, &aggregate.coverage);
-        let former = step.then.aggregates.get(&view).map(|former| former.coverage.clone()).unwrap_or_default();
+        let former = step.then.aggregates.get(&view).map(|former| match self.today.keeps_history() {
+            true => step.then.coverage_with_periods(former),
+            false => former.coverage.clone(),
+        });
+        let former = former.unwrap_or_default();
+        let stored = |coverage: &Coverage| {
+            coverage.archived.union(&bucket.spans_around(&coverage.history).without(&coverage.imported.buckets))
+        };
         let revived = if view == self.subject() { returning.clone() } else { TimeRanges::default() };
         let kept = now.kept().union(&revived);
         let is_missing = |chunk: &&Arc<ChunkDef>| {
@@ -171,22 +180,32 @@ impl ChunkRestore {
         };
         let chunks = gone.iter().filter(is_missing).cloned().collect::<Vec<_>>();
         let lost = bucket.spans_around(&times_of(&chunks)).intersection(&now.kept());
-        let irreplaceable = now
-            .archived
-            .intersection(&former.archived)
+        let irreplaceable = stored(now)
+            .intersection(&stored(&former))
             .union(&now.imported.buckets.intersection(&former.imported.buckets));
         let (mut changed, mut cleared) = (lost.union(&revived), lost.intersection(&irreplaceable).union(&revived));
         if aggregate.source == self.subject() {
             let spans = bucket.spans_around(returning);
-            (changed, cleared) = (changed.union(&spans), cleared.union(&spans.intersection(&now.archived)));
+            (changed, cleared) = (changed.union(&spans), cleared.union(&spans.intersection(&stored(now))));
         }
         let below = step.repairs.iter().find(|repair| repair.view == aggregate.source);
         if let Some((lower, below)) = self.today.aggregates.get(&aggregate.source).zip(below) {
             changed = changed.union(&bucket.spans_around(&lower.bucket.starts_of(&below.changed)));
         }
-        let copied = cleared.intersection(&former.irreplaceable());
+        let copied = cleared.intersection(&stored(&former).union(&former.imported.buckets));
         let copied = copied.without(&former.imported.buckets.intersection(&now.computed()));
-        AggregateRepair { former, view, partials, changed, cleared, copied, chunks, is_revived: !revived.is_empty() }
+        let closed = bucket.spans_within(&former.history);
+        AggregateRepair {
+            former,
+            closed,
+            view,
+            partials,
+            changed,
+            cleared,
+            copied,
+            chunks,
+            is_revived: !revived.is_empty(),
+        }
     }
 
     fn check_repair(&self, then: &CatalogState, aggregate: &ContinuousDef, repair: &AggregateRepair) -> Result<()> {
@@ -248,11 +267,13 @@ impl AggregateRepair {
             coverage.kept_from = self.former.kept_from;
         }
         let history = self.copied.intersection(&self.former.archived);
-        let imported = self.copied.without(&history);
+        let imported = self.copied.intersection(&self.former.imported.buckets);
         if !imported.is_empty() {
             coverage.imported.buckets = coverage.imported.buckets.union(&imported);
             coverage.imported.bucket_column = self.former.imported.bucket_column;
         }
+        coverage.history = coverage.history.union(&self.copied.intersection(&self.former.history));
+        coverage.dropped = coverage.dropped.union(&self.copied.intersection(&self.former.dropped));
         coverage.archived = coverage.archived.union(&history);
         coverage.split = coverage.split.union(&history.intersection(&self.former.split));
         coverage.stale = coverage.stale.union(&self.changed);

@@ -73,5 +73,5 @@ pub use placement::{Loss, Placement, VACANT, crowding, is_second_copy};
 pub use publications::{PublishedRows, PublishedTable};
 pub use publish::Catalog;
 pub use restore::Restorable;
-pub use schema::{Dependent, Object, expressions, inherited_column, row_fields};
+pub use schema::{Dependent, Object, UncountedRows, expressions, inherited_column, row_fields};
 pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};

@@ -222,6 +222,7 @@ impl CatalogState {
         (self.garbage_databases, self.secured_since) = Default::default();
         self.hints = former.hints.clone();
         self.end_hints(|_, _| true);
+        self.record_periods(self.cluster_version);
         self.forget_refresh_points();
         self.next_oid = self.next_oid.max(former.next_oid);
         self.next_chunk = self.next_chunk.max(former.next_chunk);

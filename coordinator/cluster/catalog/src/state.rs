@@ -315,6 +315,7 @@ impl CatalogState {
             proto::version::check("this server", proto::version::protocol(), Some(version))?;
         }
         self.forget_former_partials(version);
+        self.record_periods(version);
         self.cluster_version = self.cluster_version.max(version);
         Ok(())
     }

@@ -5,6 +5,14 @@ use proto::{Error, Reaction, SqlState};
 /// The message of the `40001` that a client gets when its transaction has lost its lease.
 pub const LEASE_LOST: &str = "the transaction was rolled back because the leader has changed or cannot be reached";
 
+/// How often a read is repeated on other replicas. Each time finds at least one more node down, or one more replica damaged or dropped.
+pub const FAILOVERS_MAX: usize = 4;
+
+/// Whether a read may succeed on other replicas. A query that has filled the room for spilled rows would do so again.
+pub fn may_fail_over(error: &Error) -> bool {
+    (is_node_failure(error) && error.code != SqlState::DISK_FULL) || error.code == SqlState::ADMIN_SHUTDOWN
+}
+
 /// Whether the error is about the node and not about the rows: another replica may well take them.
 pub fn is_node_failure(error: &Error) -> bool {
     let codes = [

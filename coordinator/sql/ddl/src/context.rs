@@ -7,6 +7,7 @@ use crate::hypertable::new_hypertable::NewHypertable;
 use binder::BoundQuery;
 use catalog::{Access, CatalogChange, CatalogState, Job, Relation, Right};
 use cluster::locks::Mode;
+use continuous::{Commits, ImportBuckets, Refresh};
 use definitions::{ChunkDef, Constraint, TableDef};
 use futures::future::BoxFuture;
 use gateway::{Cluster, Transaction};
@@ -28,6 +29,9 @@ pub trait Context: Send + 'static {
     fn caller(&self) -> Caller<'_>;
 
     fn server(&self) -> Server<'_>;
+
+    /// The same session, for the upkeep of continuous aggregates.
+    fn host(&mut self) -> &mut dyn continuous::Host;
 
     /// How many sessions are connected to the database.
     fn sessions_count<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<usize>>;
@@ -153,23 +157,6 @@ pub enum Upkeep {
     },
 }
 
-pub struct Refresh {
-    pub view: TableId,
-    /// Of whole buckets.
-    pub window: TimeRanges,
-    /// Also what is not dirty is computed again, from the source's rows alone: they replace history.
-    pub force: bool,
-}
-
-pub struct ImportBuckets {
-    pub view: TableId,
-    /// A table with the columns of the view. Its rows outside of `buckets` are ignored.
-    pub rows: TableId,
-    pub buckets: TimeRanges,
-    /// Whether some of the buckets may have been imported before.
-    pub replaces: bool,
-}
-
 /// Puts chunks back from the history.
 pub struct UndoDrops {
     /// For a continuous aggregate, its partials.
@@ -179,13 +166,6 @@ pub struct UndoDrops {
     pub window: TimeRanges,
     /// Whether slots send the rows, if the user has said so.
     pub publish: Option<bool>,
-}
-
-/// Whether long work may commit what it has done so far.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Commits {
-    AsItGoes,
-    Never,
 }
 
 impl dyn Context {

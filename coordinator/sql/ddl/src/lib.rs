@@ -65,7 +65,7 @@ pub use column::column_domain::{
 pub use column::query_domains::trace as domain_trace;
 pub use constraint::index::name_default_indexes;
 pub use constraint::key_rebuild::reindex;
-pub use context::{Commits, Context, ImportBuckets, Refresh, Server, UndoDrops, Upkeep};
+pub use context::{Context, Server, UndoDrops, Upkeep};
 pub use database::schema_and_owner;
 pub use errors::{no_relation, not_changeable, unchangeable_chunk};
 pub use former::{former_keys, upgrade};
@@ -82,6 +82,3 @@ pub use statement::run;
 pub use type_names::{base_type, declared_domain};
 pub use user_types::postgis::unconfined_functions;
 pub use user_types::range::{add_multirange, without_multirange};
-pub use view::finished;
-pub use view::imported::import_buckets;
-pub use view::partials::Partials;

@@ -192,12 +192,6 @@ fn of_published(object: &PublicationObjSpec) -> Option<(Target, Mode)> {
     Some((Target::Relation(table.name.schema_and_name()), Mode::ShareUpdateExclusive))
 }
 
-/// The lock of `drop_chunks` and of retention, which lets ingest go on. It makes one drop wait for another, unless the locks of
-/// continuous aggregates do that: with both, two drops could deadlock.
-pub fn of_dropping_chunks(catalog: &CatalogState, table: TableId) -> Mode {
-    if catalog.is_aggregated(table) { Mode::AccessShare } else { Mode::ShareUpdateExclusive }
-}
-
 impl Target {
     fn of(kind: ObjectType, object: &ObjectWithArgs) -> Option<Target> {
         let name = object.name.schema_and_name();

@@ -7,7 +7,8 @@ use crate::registry::{Lock, Subject, function_of};
 use crate::statistics::Statistics;
 use crate::tables::{label, new_table};
 use cluster::locks::Mode;
-use ddl::{Commits, Context, NewHypertable};
+use continuous::{Commits, lock_of_drop};
+use ddl::{Context, NewHypertable};
 use definitions::TableDef;
 use pgcatalog::{Row, Value};
 use proto::{Result, TableId};
@@ -31,7 +32,7 @@ pub async fn lock_for(session: &mut dyn Context, args: &Arguments) -> Result<()>
         Lock::Always(mode) => mode,
         Lock::OfPlainTable if table.hypertable.is_some() => return Ok(()),
         Lock::OfPlainTable => Mode::AccessExclusive,
-        Lock::OfDroppingChunks => ddl::locks::of_dropping_chunks(&catalog, table.id),
+        Lock::OfDroppingChunks => lock_of_drop(&catalog, table.id),
     };
     let Some(key) = session.cluster().catalog().lock_key(&catalog::Subject::Relation(table.id)) else { return Ok(()) };
     let is_own = table.database == session.database() && catalog.acts_as(session.current_user(), &table.owner);

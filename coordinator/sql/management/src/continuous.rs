@@ -5,9 +5,10 @@ use crate::arguments::{Arguments, void};
 use crate::host::Host;
 use crate::value::boundary;
 use catalog::CatalogChange;
+use continuous::{Cause, ImportBuckets, Refresh};
+use ddl::Upkeep;
 use ddl::errors::{duplicate_object, invalid_value, not_allowed, wrong_object};
-use ddl::{ImportBuckets, Refresh, Upkeep};
-use definitions::continuous::ContinuousDef;
+use definitions::continuous::{ContinuousDef, Coverage};
 use pgcatalog::Row;
 use proto::{Result, TimeRanges};
 use service::Notice;
@@ -40,13 +41,20 @@ pub fn refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
             .hint("Align the refresh window with the bucket time zone or use at least two buckets."));
     }
     let force = args.bool("force", false);
-    let unchanged = window.intersection(&aggregate.coverage.imported.buckets).intersection(&catalog.extent(&aggregate));
-    if !unchanged.is_empty() && (!force || window.contains(i64::MIN)) {
-        let text = format!("the imported buckets of \"{}\" are not refreshed", host.relation_name(aggregate.view.0));
-        let hint = "A forced refresh of a window with a start discards them, and counts only the rows that exist now.";
-        host.notice(Notice::notice(text).hint(hint));
+    let Coverage { history, dropped, imported, .. } = &aggregate.coverage;
+    let unchanged = if force { imported.buckets.clone() } else { imported.buckets.union(history) };
+    let unchanged = unchanged.intersection(dropped).intersection(&window);
+    let uncounted =
+        catalog.uncounted(&aggregate, &unchanged.intersection(catalog.chunks(aggregate.hypertable).times()));
+    if let Some(uncounted) = uncounted.filter(|_| !force || window.contains(i64::MIN)) {
+        let (name, start, end) = (host.relation_name(aggregate.view.0), &uncounted.start, &uncounted.end);
+        let text = format!(
+            "the history of \"{name}\" from {start} to {end} is not refreshed, because its chunks were dropped"
+        );
+        host.notice(Notice::notice(text).hint(uncounted.remedy()));
     }
-    host.afterwards.upkeep.push(Upkeep::Refresh(Refresh { view: aggregate.view, window, force }));
+    let cause = if force { Cause::Force } else { Cause::Call };
+    host.afterwards.upkeep.push(Upkeep::Refresh(Refresh::new(aggregate.view, window, cause)));
     Ok(vec![void()])
 }
 
@@ -68,6 +76,8 @@ pub fn import_buckets(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>>
         rows: rows.id,
         buckets: aggregate.bucket.buckets_around(&TimeRanges::between(first, last + 1)),
         replaces: args.bool("replace_if_exists", false),
+        are_dropped: args.bool("rows_dropped", true),
+        are_outdated: args.bool("outdated", false),
     }));
     Ok(vec![void()])
 }

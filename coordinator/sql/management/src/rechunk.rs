@@ -8,8 +8,9 @@ use crate::value::point_in_time;
 use binder::BoundQuery;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
+use continuous::{Partials, finished};
+use ddl::Context;
 use ddl::errors::{invalid_value, not_allowed};
-use ddl::{Context, Partials, finished};
 use definitions::continuous::times_of;
 use definitions::{ChunkDef, TableDef};
 use futures::StreamExt;
@@ -84,7 +85,7 @@ impl Rechunking {
     pub(crate) async fn run(self, session: &mut dyn Context) -> Result<()> {
         let Rechunking { table, old, mut new } = self;
         session.exclude_writers(&table, Mode::AccessExclusive).await?;
-        let views = finished::lock_over(session, table.id).await?;
+        let views = finished::lock_over(session.host(), table.id).await?;
         let catalog = session.catalog().await;
         let are_there = old.iter().all(|chunk| catalog.chunks(table.id).contains(chunk));
         let lacks_space = |table: &&Arc<TableDef>| table.hypertable.iter().all(|own| own.space.is_none());
@@ -100,7 +101,7 @@ impl Rechunking {
         // Retiring a chunk makes its times stale, which would give finished rows today's values. They get their coverage back.
         let mut kept = Vec::new();
         for view in views {
-            kept.push(Box::pin(Partials::open(session, view)).await?);
+            kept.push(Box::pin(Partials::open(session.host(), view)).await?);
         }
         let mut rows = session.rows(Arc::new(rows_of(table, &old))).await?;
         for chunk in &old {
@@ -118,7 +119,7 @@ impl Rechunking {
         }
         transaction.lock().await.end_rewrite().await?;
         for partials in kept {
-            Box::pin(partials.close_for_rewrite(session)).await?;
+            Box::pin(partials.close_for_rewrite(session.host())).await?;
         }
         Ok(())
     }

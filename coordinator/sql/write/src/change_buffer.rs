@@ -80,6 +80,11 @@ impl ChangeBuffer {
         Ok(())
     }
 
+    /// Stages nothing more before `finish`, because a query is going to need the rows as they are.
+    pub fn hold(&mut self) {
+        self.effects.runs_queries = true;
+    }
+
     /// Whether an update may give a row other values in a unique key. Old values that were not read are NULL.
     fn may_change_keys(&self, rows: &Changes) -> bool {
         let is_of_key = |at: &usize| self.table.keys.iter().any(|key| key.reads(self.table.columns[*at].id));

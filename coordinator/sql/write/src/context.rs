@@ -62,6 +62,9 @@ pub trait Context: ddl::Context + Any {
     /// The nodes are about to find rows by themselves, where the statement would otherwise run this query.
     fn read_directly<'a>(&'a mut self, instead_of: Option<&'a QueryPlan>) -> Reply<'a, DirectRead>;
 
+    /// Runs `Removal::keep_buckets` on all that the transaction sees now, even if the statement reads an earlier state.
+    fn keep_buckets(&mut self, removal: continuous::Removal) -> Reply<'_, ()>;
+
     fn scope(&mut self) -> Reply<'_, Scope>;
     /// Runs `work`, and meanwhile answers the calls that its expressions make of the session.
     fn serve<'a>(&'a mut self, scope: &'a Scope, work: Reply<'a, Vec<ArrayRef>>) -> Reply<'a, Vec<ArrayRef>>;

@@ -228,7 +228,7 @@ impl WritePlan {
             Action::Change(plan) => Box::pin(change::run(session, plan, params, &mut writer)).await?,
             Action::Merge(plan) => Box::pin(merge::run(session, plan, params, &mut writer)).await?,
         }
-        writer.finish().await.map(|()| writer)
+        writer.finish_deletes(session).await.map(|()| writer)
     }
 
     pub(crate) async fn writer(&self, session: &mut Session) -> Result<Writer> {

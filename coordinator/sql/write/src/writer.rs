@@ -12,6 +12,7 @@ use crate::triggers::Triggers;
 use arrow::array::RecordBatch;
 use catalog::CatalogState;
 use catalog::row_security::Clause;
+use continuous::Removal;
 use definitions::policy::PolicyCommand;
 use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
@@ -31,6 +32,8 @@ pub struct Writer {
     events: Vec<EventRules>,
     staging: Staging,
     remover: Option<Arc<Remover>>,
+    /// The buckets of continuous aggregates that are to outlive the deleted rows. It is made when it is first needed.
+    removal: Option<Removal>,
     /// A BEFORE trigger sees the earlier rows, so each is staged before the next one comes. Without this, its read is refused.
     stages_each: bool,
     /// Rows whose keys a node has yet to check may be on their way.
@@ -76,6 +79,7 @@ impl Writer {
             events: Vec::new(),
             staging: Staging::Direct,
             remover: None,
+            removal: None,
             stages_each: false,
             needs_flush: false,
             runs_queries: false,
@@ -242,6 +246,7 @@ impl Writer {
         }
         for row in Changes::singly(&parts) {
             if is_read && let Staging::Buffered(buffer) = &mut self.staging {
+                keep_buckets(&mut self.removal, session).await?;
                 buffer.finish(&mut *self.transaction.lock().await).await?;
                 session.state().fired.lock().has_unstored_rows = false;
             }
@@ -282,6 +287,9 @@ impl Writer {
                     event.check_options.check(session.as_deref_mut(), new).await?;
                 }
                 self.note(session.as_deref_mut(), event, &rows).await?;
+            }
+            if let Some(session) = session.as_deref_mut().filter(|_| rows.writing == Writing::Delete) {
+                Box::pin(self.note_deleted(session, &rows)).await?;
             }
             all = Some(if let Some(earlier) = all { earlier.interleaved(rows)? } else { rows });
         }
@@ -341,6 +349,34 @@ impl Writer {
             }
         }
         Ok(rows)
+    }
+
+    /// What deleting rows of the table means for its continuous aggregates.
+    pub(crate) async fn removal(&mut self, session: &mut Session) -> Result<&mut Removal> {
+        if self.removal.is_none() && self.table.hypertable.is_some() {
+            let catalog = session.catalog().await;
+            self.removal = Some(Box::pin(Removal::of(session.host(), &catalog, self.table.id)).await?);
+        }
+        Ok(self.removal.get_or_insert_default())
+    }
+
+    /// Rows whose buckets become history are not removed before that is done.
+    async fn note_deleted(&mut self, session: &mut Session, rows: &Changes) -> Result<()> {
+        let Some(addresses) = rows.addresses.as_ref().map(Addresses::from_batch).transpose()? else { return Ok(()) };
+        let removal = self.removal(session).await?;
+        removal.note(addresses.times().unwrap_or_default());
+        if removal.makes_history()
+            && let Staging::Buffered(buffer) = &mut self.staging
+        {
+            buffer.hold();
+        }
+        Ok(())
+    }
+
+    /// As [`Writer::finish`], for a statement that may have deleted rows.
+    pub(crate) async fn finish_deletes(&mut self, session: &mut Session) -> Result<()> {
+        keep_buckets(&mut self.removal, session).await?;
+        self.finish().await
     }
 
     /// Keeps what foreign keys and AFTER triggers need at the end of the statement.
@@ -411,6 +447,10 @@ impl Writer {
 
     /// Stages the rest, and waits until the nodes have taken all removals and checked all keys.
     pub async fn finish(&mut self) -> Result<()> {
+        assert!(
+            !self.removal.as_ref().is_some_and(Removal::makes_history),
+            "buckets become history before their rows go"
+        );
         self.remover = None;
         match &mut self.staging {
             Staging::Buffered(buffer) => buffer.finish(&mut *self.transaction.lock().await).await,
@@ -421,6 +461,13 @@ impl Writer {
 
     fn event(&self, writing: Writing) -> Option<&EventRules> {
         self.events.iter().find(|event| event.writing == writing)
+    }
+}
+
+async fn keep_buckets(removal: &mut Option<Removal>, session: &mut Session) -> Result<()> {
+    match removal.take_if(|removal| removal.makes_history()) {
+        Some(removal) => session.keep_buckets(removal).await,
+        None => Ok(()),
     }
 }
 

@@ -12,6 +12,7 @@ pub(super) fn of(report: &Report) -> String {
     let parts = report.status.iter().flat_map(|status| {
         [
             open_databases(status),
+            uncounted_rows(status),
             advice(status),
             members(status),
             nodes(status),
@@ -39,6 +40,18 @@ fn open_databases(status: &ClusterStatus) -> Vec<String> {
         ]
     };
     status.open_databases.iter().flat_map(lines).collect()
+}
+
+/// History is meant to outlive its rows, so this does not count against the cluster's health.
+fn uncounted_rows(status: &ClusterStatus) -> Vec<String> {
+    let lines = status.uncounted_rows.iter().flat_map(|rows| {
+        let (aggregate, database, start, end) = (&rows.aggregate, &rows.database, &rows.start, &rows.end);
+        [
+            format!("{aggregate} in database {database} keeps its history from {start} to {end}, and does not count the rows there."),
+            format!("  {}", rows.remedy()),
+        ]
+    });
+    lines.collect()
 }
 
 /// A small workload needs no more than one node, so this does not count against the cluster's health.

@@ -25,6 +25,7 @@ impl CatalogState {
             }
             C::Truncate(id) => {
                 self.existing_table(*id)?;
+                self.follow_truncation(*id);
                 self.discard_chunks(*id);
                 self.rewritten = self.seq;
                 Ok(())

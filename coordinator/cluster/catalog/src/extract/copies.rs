@@ -256,12 +256,17 @@ impl Extraction<'_> {
     }
 
     fn aggregate(&self, former: &ContinuousDef) -> ContinuousDef {
+        let coverage = if self.target.keeps_history() {
+            self.backup.coverage_with_periods(former)
+        } else {
+            former.coverage.clone()
+        };
         ContinuousDef {
             view: self.new.relation(former.view),
             source: self.new.relation(former.source),
             hypertable: self.new.relation(former.hypertable),
             partials: self.new.relation(former.partials),
-            coverage: former.restored_coverage(),
+            coverage: ContinuousDef { coverage, ..former.clone() }.restored_coverage(),
             layout: Default::default(),
             ..former.clone()
         }

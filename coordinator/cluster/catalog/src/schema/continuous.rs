@@ -38,6 +38,11 @@ impl CatalogState {
         self.aggregates_with(Tag::Uses(partials.0)).find(|aggregate| aggregate.partials == partials)
     }
 
+    /// The one whose table of partials has this name, which is another name of its view.
+    pub fn aggregate_named(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<ContinuousDef>> {
+        self.tables_with(Tag::Place(database, schema, name)).find_map(|table| self.aggregate_in(table.id))
+    }
+
     /// The name that users know the table by: for partials, that of their aggregate.
     pub fn shown_name<'a>(&'a self, table: &'a TableDef) -> &'a str {
         let view = self.aggregate_in(table.id).and_then(|aggregate| self.views.get(&aggregate.view));
@@ -57,7 +62,16 @@ impl CatalogState {
     /// The spans in which the aggregate's source may have rows.
     pub fn extent(&self, aggregate: &ContinuousDef) -> TimeRanges {
         aggregate.bucket.spans_around(&match self.aggregates.get(&aggregate.source) {
-            Some(lower) => lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.irreplaceable())),
+            Some(lower) => {
+                // Stale buckets that the lower aggregate keeps may have outlived their chunks.
+                let stored = self.chunks(lower.partials).times();
+                let kept = if lower.keeps_refreshes() {
+                    lower.coverage.stale.intersection(stored)
+                } else {
+                    TimeRanges::default()
+                };
+                lower.bucket.starts_of(&self.extent(lower).union(&lower.coverage.irreplaceable()).union(&kept))
+            }
             None => self.chunks(aggregate.hypertable).times().clone(),
         })
     }
@@ -148,7 +162,7 @@ impl CatalogState {
         let mut changed = BTreeMap::from([(view, spans)]);
         for upper in self.aggregates_over(self.aggregates[&view].hypertable) {
             if let Some((lower, spans)) = self.aggregates.get(&upper.source).zip(changed.get(&upper.source)) {
-                let spans = upper.bucket.spans_around(&lower.bucket.starts_of(spans));
+                let spans = upper.bucket.spans_around(&lower.bucket.starts_of(spans)).without(&upper.closed_spans());
                 changed.insert(upper.view, spans);
             }
         }
@@ -159,7 +173,7 @@ impl CatalogState {
     }
 
     /// Each gets the next version.
-    fn edit_coverages(
+    pub(super) fn edit_coverages(
         &mut self,
         views: impl IntoIterator<Item = TableId>,
         edited: impl Fn(&ContinuousDef) -> Coverage,
@@ -238,6 +252,26 @@ impl CatalogState {
         }
     }
 
+    /// Before a table is truncated: the aggregates that outlive its rows have to compute their spans again.
+    pub(crate) fn follow_truncation(&mut self, table: TableId) {
+        let views =
+            self.aggregates_over(table).filter(|it| self.outlives_truncation(it)).map(|it| it.view).collect::<Vec<_>>();
+        let times = self.chunks(table).times().clone();
+        self.edit_coverages(views, |aggregate| Coverage {
+            stale: aggregate.coverage.stale.union(&aggregate.spans_of(&times).without(&aggregate.closed_spans())),
+            ..aggregate.coverage.clone()
+        });
+    }
+
+    /// Any other aggregate is emptied with its hypertable.
+    fn outlives_truncation(&self, aggregate: &ContinuousDef) -> bool {
+        let mut chain = self.aggregates_below(aggregate).into_iter().chain([aggregate]);
+        self.keeps_history()
+            && chain.any(|own| {
+                own.keeps_refreshes() || own.coverage.kept_from.is_some() || !own.coverage.irreplaceable().is_empty()
+            })
+    }
+
     /// Behind a change that was applied: the same for the partials that depend on what it changed.
     pub(crate) fn follow_in_partials(&mut self, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
@@ -263,7 +297,7 @@ impl CatalogState {
                     C::SetReplicationFactor { table: Some(table), factor: *factor }
                 }
                 C::SetIntegerNow { function, .. } => C::SetIntegerNow { table, function: function.clone() },
-                C::Truncate(_) => {
+                C::Truncate(_) if !self.outlives_truncation(aggregate) => {
                     self.edit_coverages([aggregate.view], |_| Coverage::default());
                     C::Truncate(table)
                 }

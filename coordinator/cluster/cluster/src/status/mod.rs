@@ -19,7 +19,7 @@ pub use units::{age, bytes};
 use crate::OverdueJobs;
 use crate::slots::ListedSlot;
 use crate::tier::TierStatus;
-use catalog::Restorable;
+use catalog::{Restorable, UncountedRows};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -63,6 +63,8 @@ pub struct ClusterStatus {
     pub is_restoring: bool,
     #[serde(default)]
     pub open_databases: Vec<OpenDatabase>,
+    #[serde(default)]
+    pub uncounted_rows: Vec<UncountedRows>,
 }
 
 /// A database in which every role may create functions in `public`, which the statements of other roles may then call.

@@ -56,6 +56,11 @@ impl Addresses {
         Ok(Addresses { times, ..Addresses::of(batch)? })
     }
 
+    /// The times of the rows, if the statement knows them.
+    pub fn times(&self) -> Option<&[i64]> {
+        self.times.as_ref().map(|times| &times.values()[..])
+    }
+
     /// Empty when they are not known.
     pub(crate) fn times_by_replica(&self) -> BTreeMap<ReplicaId, Vec<i64>> {
         let mut found = BTreeMap::<_, Vec<_>>::new();

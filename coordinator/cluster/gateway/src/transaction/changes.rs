@@ -29,7 +29,8 @@ impl ChangeView {
         }
         let committed = wait(self.cluster.changed(catalog, aggregate));
         let own = self.own_times(catalog, aggregate);
-        let changed = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
+        let changed: TimeRanges = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
+        let changed = changed.without(&aggregate.ignored_times());
         let spans = if Bug::CellsForBuckets.is_on() { changed } else { aggregate.spans_of(&changed) };
         spans.union(&coverage.stale).coarsened(RANGES_MAX)
     }
@@ -62,6 +63,7 @@ impl Transaction {
     pub(crate) fn note_written(&mut self, chunk: &ChunkDef, times: Option<&[i64]>) {
         let keeps_values = self.is_filling(chunk.table) || self.rewrites.successors.contains(&chunk.id);
         let times = if keeps_values { Some(&[][..]) } else { times };
+        self.note_uncounted(chunk, times.unwrap_or_default());
         let written = Arc::make_mut(&mut self.written);
         let Some(times) = times else { return drop(written.insert(chunk.id, Cells::All)) };
         let Cells::Some(words) = written.entry(chunk.id).or_insert_with(|| Cells::Some(Box::default())) else { return };
@@ -74,6 +76,27 @@ impl Transaction {
                 last = cell * width..(cell + 1).saturating_mul(width);
             }
         }
+    }
+
+    fn note_uncounted(&mut self, chunk: &ChunkDef, times: &[i64]) {
+        if times.is_empty() || self.is_rewriting(chunk.table) {
+            return;
+        }
+        let has_history =
+            |it: &&Arc<ContinuousDef>| it.coverage.history.has_any_of(chunk.time.start(), chunk.time.end() - 1);
+        for aggregate in self.view.aggregates_over(chunk.table).filter(has_history) {
+            let mut is_history = aggregate.coverage.history.lookup();
+            let found = times.iter().filter(|time| is_history(**time));
+            let (first, last) =
+                found.fold((i64::MAX, i64::MIN), |(first, last), time| (first.min(*time), last.max(*time)));
+            let known = self.uncounted.entry(aggregate.view).or_default();
+            *known = known.union(&TimeRanges::between(first, last.saturating_add(1))).coarsened(RANGES_MAX);
+        }
+    }
+
+    /// For each aggregate, the times of its history at which the transaction has changed rows since this was last asked.
+    pub fn take_uncounted(&mut self) -> BTreeMap<TableId, TimeRanges> {
+        std::mem::take(&mut self.uncounted)
     }
 
     /// The rows that these chunks have at its snapshot become history: it must not drop them if they get others.

@@ -45,6 +45,8 @@ pub struct Transaction {
     pub(crate) written: Arc<Written>,
     /// Chunks whose rows it has made history, with the snapshot that showed them.
     pub(crate) archived: BTreeMap<ChunkId, CommitSeq>,
+    /// See [`Transaction::take_uncounted`].
+    pub(crate) uncounted: BTreeMap<TableId, proto::TimeRanges>,
     /// The catalog by which replicas are chosen: no older than `base` once `follow_replicas` has run.
     pub(crate) followed: Arc<CatalogState>,
     /// That of its first write. Kept so that a replica that leaves is not removed while it has rows of this transaction.
@@ -112,6 +114,7 @@ impl Transaction {
             touched: Arc::default(),
             written: Arc::default(),
             archived: BTreeMap::new(),
+            uncounted: BTreeMap::new(),
             first_snapshot: None,
             must_follow: false,
             as_of_us: None,

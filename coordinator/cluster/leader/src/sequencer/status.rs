@@ -56,6 +56,7 @@ impl Sequencer {
             slots: self.listed_slots(),
             tier: self.tier_report(&catalog),
             busy_chunk: self.busy_chunk(&catalog),
+            uncounted_rows: catalog.uncounted_rows(),
             is_restoring: catalog.is_restoring(),
             open_databases: (catalog.databases())
                 .filter(|database| database.allow_connections && database.is_open())

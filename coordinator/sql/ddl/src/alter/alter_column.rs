@@ -10,9 +10,10 @@ use crate::lookup::{column_of, skip_or};
 use crate::names::checked_name;
 use crate::removal::dependents;
 use crate::sequence::{self, Numbered};
-use crate::{Context, Partials, finished, validation};
+use crate::{Context, validation};
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::locks::Mode;
+use continuous::{Partials, finished};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
@@ -65,9 +66,9 @@ pub async fn add_column(
 
     if filling == Filling::Each {
         session.exclude_writers(table, Mode::AccessExclusive).await?;
-        for view in finished::lock_over(session, table.id).await? {
-            let partials = Box::pin(Partials::open(session, view)).await?;
-            Box::pin(partials.close_for_rewrite(session)).await?;
+        for view in finished::lock_over(session.host(), table.id).await? {
+            let partials = Box::pin(Partials::open(session.host(), view)).await?;
+            Box::pin(partials.close_for_rewrite(session.host())).await?;
         }
         session.fill_column(&with_column, id).await?;
         if is_required {

@@ -13,8 +13,9 @@ use crate::names::new_name;
 use crate::removal::dependents;
 use crate::routine::trigger;
 use crate::view::plain_view;
-use crate::{Context, Partials, partition, publication, tablespace};
+use crate::{Context, partition, publication, tablespace};
 use catalog::{CatalogChange, Relation};
+use continuous::Partials;
 use definitions::{Constraint, ForeignKeyDef, KeyKind, TableDef};
 use proto::{Error, Result, TableId};
 use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnChange, ConstraintAttributes, Expr, Ident, ObjectChange};
@@ -108,7 +109,7 @@ async fn alter_other(session: &mut dyn Context, name: &Name, command: &AlterTabl
         session.check_owner_of("view", &view.name, &view.owner).await?;
         // ADD COLUMN of a continuous aggregate also replaces the view, and must not be undone.
         let now = match catalog.aggregates().contains_key(&view.id) {
-            true => Partials::lock(session, &[view.id]).await?,
+            true => Partials::lock(session.host(), &[view.id]).await?,
             false => session.catalog().await,
         };
         let Some(Relation::View(view)) = now.relation_by_id(view.id) else { return Ok(false) };

@@ -5,10 +5,11 @@ use crate::errors::{no_relation, not_allowed, wrong_object};
 use crate::lookup::skip_or;
 use crate::names::checked_name;
 use crate::type_names::declared_domain;
-use crate::view::continuous::{self, Former, Options, make};
-use crate::view::{finished, plain_view};
-use crate::{Context, Refresh, Upkeep, definition};
+use crate::view::continuous::{Former, Options, locked, make};
+use crate::view::plain_view;
+use crate::{Context, Upkeep, definition};
 use catalog::{CatalogChange, Relation, ViewDef, errors};
+use continuous::{Cause, Refresh, finished};
 use definitions::view::ViewQuery;
 use proto::{CommitSeq, Error, Result, TimeRanges};
 use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnDef, ConstrType, Constraint, Expr, ExprKind, QualifiedName};
@@ -32,8 +33,8 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     }
     let commits = session.commits().await;
     // New states would need a refresh of all buckets, which would change their finished rows.
-    continuous::locked(session, &catalog, found).await?;
-    Box::pin(finished::drop_states(session, found.id())).await?;
+    locked(session, &catalog, found).await?;
+    Box::pin(finished::drop_states(session.host(), found.id())).await?;
     let former = Former::of(session, &catalog, found).await?;
     let locked = session.catalog().await;
     let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
@@ -54,7 +55,7 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     let is_outdated = session.catalog().await.aggregate(before.id)?.coverage.refreshed == CommitSeq::ZERO;
     let aggregate = locked.aggregate(before.id)?;
     if is_outdated && aggregate.has_states() && aggregate.coverage.partials_count > 0 {
-        let refresh = Refresh { view: before.id, window: TimeRanges::all(), force: false };
+        let refresh = Refresh::new(before.id, TimeRanges::all(), Cause::Upkeep);
         session.keep_up(Upkeep::Refresh(refresh), commits).await?;
     }
     Ok(())

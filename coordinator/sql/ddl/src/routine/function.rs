@@ -8,7 +8,7 @@ use crate::lookup::{checked_owner, skip_or};
 use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use crate::type_names::{bare_name, declared_domain};
-use crate::{Context, definition, finished};
+use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
 use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
 use proto::{Error, Result, SqlState};
@@ -220,7 +220,7 @@ pub(super) async fn keep_aggregates(session: &mut dyn Context, def: &FunctionDef
     let views = seen.iter().flat_map(|oid| catalog.views_with(Tag::Uses(*oid))).map(|view| view.id);
     let views = views.filter(|view| catalog.aggregates().contains_key(view)).collect::<BTreeSet<_>>();
     for view in views {
-        finished::keep_rows(session, view, &seen, &format!("function {}", def.signature())).await?;
+        continuous::finished::keep_rows(session.host(), view, &seen, &format!("function {}", def.signature())).await?;
     }
     Ok(())
 }

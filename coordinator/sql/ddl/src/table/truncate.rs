@@ -4,17 +4,29 @@ use crate::constraint::foreign_keys;
 use crate::errors::wrong_object;
 use crate::lookup::{locked, owned};
 use crate::{Context, sequence};
-use catalog::{CatalogChange, Privilege, Relation};
+use catalog::{Privilege, Relation};
 use proto::Result;
 use std::sync::Arc;
 use syntax::ast::TruncateStmt;
 
 pub async fn truncate(session: &mut dyn Context, truncate: &TruncateStmt) -> Result<&'static str> {
     session.check_writable("TRUNCATE TABLE")?;
-    let mut tables = Vec::new();
+    let (mut tables, mut aggregates) = (Vec::new(), Vec::new());
     for target in &truncate.relations {
         let (catalog, name) = (session.catalog().await, target.name.schema_and_name());
-        let table = match session.find(&catalog, &name) {
+        let by_partials =
+            name.0.as_deref().and_then(|schema| catalog.aggregate_named(session.database(), schema, &name.1));
+        let found = session.find(&catalog, &name).or_else(|| catalog.relation_by_id(by_partials?.view));
+        let table = match found {
+            Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => {
+                if !catalog.may_reach(session.current_user(), view.id)
+                    || !catalog.may(session.current_user(), view.id, Privilege::Truncate)
+                {
+                    return Err(catalog.denied(catalog::Securable::Relation(view.id)));
+                }
+                aggregates.push(view.id);
+                continue;
+            }
             Some(Relation::Table(table)) if catalog.may(session.current_user(), table.id, Privilege::Truncate) => {
                 Some(Arc::clone(table))
             }
@@ -41,10 +53,13 @@ pub async fn truncate(session: &mut dyn Context, truncate: &TruncateStmt) -> Res
     foreign_keys::truncated_with(session, &mut tables, truncate.cascade).await?;
     session.fire_truncate(&tables, false).await?;
     for &table in &tables {
-        session.change(CatalogChange::Truncate(table)).await?;
+        Box::pin(continuous::truncate_source(session.host(), table)).await?;
         if truncate.restarts_identity {
             sequence::restart_of(session, table).await?;
         }
+    }
+    for view in aggregates {
+        Box::pin(continuous::erase::truncate(session.host(), view)).await?;
     }
     session.fire_truncate(&tables, true).await?;
     Ok("TRUNCATE TABLE")

@@ -1,17 +1,17 @@
 //! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
 
-use super::calls::Calls;
-use super::finished::{self, FINISHED_VERSION};
 use super::materialized::Definition;
-use super::partials_table::{partials_table, set_compression, with_imported_columns, with_value_columns};
+use super::partials_table::{partials_table, set_compression};
 use super::plain_view;
 use crate::caller::Name;
 use crate::errors::{no_relation, not_allowed, wrong_object, wrong_state};
 use crate::hypertable::options::{OptionKey, TimescaleOptions};
 
-use crate::{Context, Partials, Refresh, Upkeep};
+use crate::{Context, Upkeep};
 use arrow::array::new_null_array;
-use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, Tag, ViewDef, temporary};
+use catalog::{CatalogChange, CatalogState, Relation, Tag, ViewDef, temporary};
+use continuous::finished::{self, FINISHED_VERSION};
+use continuous::{Calls, Cause, Partials, Refresh, put, with_imported_columns, with_value_columns};
 use definitions::continuous::{ContinuousDef, Coverage, Finished, Shape};
 use definitions::view::ViewQuery;
 use definitions::{ColumnDef, TableDef};
@@ -112,7 +112,7 @@ pub async fn create(session: &mut dyn Context, create: &ViewStmt, options: &Opti
         if !catalog.extent(catalog.aggregate(view)?).is_empty() {
             session.notice(Notice::notice(format!("refreshing continuous aggregate \"{name}\"")).hint(hint));
         }
-        session.keep_up(Upkeep::Refresh(Refresh { view, window: TimeRanges::all(), force: false }), commits).await?;
+        session.keep_up(Upkeep::Refresh(Refresh::new(view, TimeRanges::all(), Cause::Policy)), commits).await?;
     }
     Ok(())
 }
@@ -165,10 +165,10 @@ pub(crate) struct Former {
 impl Former {
     pub(crate) async fn of(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
         locked(session, catalog, found).await?;
-        let partials = Partials::open(session, found.id()).await?;
+        let partials = Partials::open(session.host(), found.id()).await?;
         let (aggregate, context) = (&partials.aggregate, session.query_context().await?);
         let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
-        Ok(Former { history: partials.query(session, Maintenance::History).await?, partials, layout })
+        Ok(Former { history: partials.query(session.host(), Maintenance::History).await?, partials, layout })
     }
 
     /// The new aggregate takes over the table's name, with its policies, and what it can use of the partials.
@@ -196,12 +196,12 @@ impl Former {
             let kept_from = coverage.kept_from.and_then(|_| first_bucket(layout, coverage));
             aggregate.coverage = Coverage { version: coverage.version + 1, kept_from, ..Coverage::default() };
             session.change(CatalogChange::Truncate(table.id)).await?;
-            return put(session, aggregate, table).await;
+            return put(session.host(), aggregate, table).await;
         }
         if !former.has_states() {
             // The columns of partials that it once had stay, because its chunks may be placed by one of them.
             table.columns.clone_from(&self.partials.table.columns);
-            return put(session, aggregate, self.placed_as_before(table)).await;
+            return put(session.host(), aggregate, self.placed_as_before(table)).await;
         }
         let (kept, imported) = self.partials.table.columns.split_at(self.layout.columns.len());
         table = with_imported_columns(table, imported.iter().cloned());
@@ -216,7 +216,7 @@ impl Former {
         }
         if layout.stores_as(&self.layout) {
             table.columns.clone_from(&self.partials.table.columns);
-            return put(session, aggregate, self.placed_as_before(table)).await;
+            return put(session.host(), aggregate, self.placed_as_before(table)).await;
         }
         if columns.iter().flatten().any(Option::is_none) && !coverage.archived.is_empty() {
             session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
@@ -228,14 +228,14 @@ impl Former {
         {
             table.columns[..kept.len()].iter_mut().zip(kept).for_each(|(own, former)| own.ty.clone_from(&former.ty));
             aggregate.coverage.refreshed = CommitSeq::ZERO;
-            return put(session, aggregate, self.placed_as_before(table)).await;
+            return put(session.host(), aggregate, self.placed_as_before(table)).await;
         }
         let kept_from = coverage.kept_from.and_then(|_| first_bucket(layout, coverage));
         let (refreshed, stale) = (CommitSeq::ZERO, TimeRanges::default());
         aggregate.coverage =
             Coverage { refreshed, stale, kept_from, rows_count: 0, partials_count: 0, ..aggregate.coverage };
         session.change(CatalogChange::Truncate(table.id)).await?;
-        put(session, aggregate, table.clone()).await?;
+        put(session.host(), aggregate, table.clone()).await?;
         let Some(mut columns) = columns else { return Ok(()) };
         columns.extend((kept.len()..kept.len() + imported.len()).map(Some));
         while let Some(batch) = self.history.try_next().await? {
@@ -243,7 +243,7 @@ impl Former {
                 at.map_or_else(|| new_null_array(&own.ty.arrow(), batch.num_rows()), |at| batch.column(at).clone())
             };
             let copied = columns.iter().zip(&table.columns).map(column).collect();
-            Partials::write(session, &table, copied).await?;
+            Partials::write(session.host(), &table, copied).await?;
         }
         Ok(())
     }
@@ -271,7 +271,7 @@ pub(crate) async fn locked(
         return Err(wrong_object(format!("\"{}\" is not a continuous aggregate", found.name())));
     }
     session.check_owner_of("continuous aggregate", found.name(), found.owner()).await?;
-    Partials::lock(session, &finished::views_to_lock(catalog, found.id())).await
+    Partials::lock(session.host(), &finished::views_to_lock(catalog, found.id())).await
 }
 
 pub(crate) async fn make(
@@ -328,7 +328,7 @@ pub(crate) async fn make(
     };
     match former {
         Some(former) => former.give_way(session, aggregate, &layout, table).await?,
-        None => put(session, aggregate, table).await?,
+        None => put(session.host(), aggregate, table).await?,
     }
     if let Some(Finished { bucket_column, .. }) = finished {
         let now = session.catalog().await;
@@ -340,12 +340,17 @@ pub(crate) async fn make(
             bucket_column,
         );
         aggregate.coverage.version += 1;
-        put(session, aggregate, table).await?;
+        put(session.host(), aggregate, table).await?;
     }
     // What no reader could plan is refused now.
     let all = Arc::new(Definition { view, query: definition.query.clone() });
     session.check_query(all, true).await?;
-    Box::pin(finished::follow_definition(session, view)).await
+    Box::pin(finished::follow_definition(session.host(), view)).await?;
+    if lower.is_some_and(|lower| lower.materialized_only && lower.finished.is_none()) {
+        Partials::lock(session.host(), &[source.id()]).await?;
+        Box::pin(finished::begin_if_needed(session.host(), source.id())).await?;
+    }
+    Ok(())
 }
 
 /// With the view itself.
@@ -390,7 +395,15 @@ async fn stored_form(
                 "Write one SELECT without window functions, DISTINCT and LIMIT, whose rows can be stored, and put a view on top of it.",
             ));
         }
-        return Ok((Layout::of_view(view.id, source, &context)?, None));
+        let layout = Layout::of_view(view.id, source, &context)?;
+        if finished::has_join(view) && catalog.keeps_history() {
+            return Err(not_allowed(
+                "a continuous aggregate with a join must be one SELECT without window functions, DISTINCT and LIMIT",
+            )
+            .detail("Its rows could not be stored, so a change of a joined table would rewrite its history.")
+            .hint("Keep the GROUP BY in the aggregate, and put a view with the rest on top of it."));
+        }
+        return Ok((layout, None));
     };
     let check_version =
         || catalog.check_version(FINISHED_VERSION, "a continuous aggregate with functions that are not immutable");
@@ -427,11 +440,6 @@ fn keeps_values(view: &ViewDef, obstacle: Error) -> Notice {
         .hint("Add a refresh policy with add_continuous_aggregate_policy().")
 }
 
-pub(super) async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
-    let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
-    session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await
-}
-
 /// `ALTER MATERIALIZED VIEW … SET (…)`.
 pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, options: &[DefElem]) -> Result<()> {
     session.check_writable("ALTER MATERIALIZED VIEW")?;
@@ -451,9 +459,9 @@ pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, opti
     session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     aggregate.materialized_only = options.materialized_only.unwrap_or(aggregate.materialized_only);
     aggregate.coverage.version += 1;
-    put(session, aggregate, table).await?;
+    put(session.host(), aggregate, table).await?;
     if options.materialized_only.is_some() {
-        Box::pin(finished::follow_definition(session, found.id())).await?;
+        Box::pin(finished::follow_definition(session.host(), found.id())).await?;
     }
     Ok(())
 }

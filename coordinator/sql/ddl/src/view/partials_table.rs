@@ -1,12 +1,10 @@
-//! The definition of the table in which a continuous aggregate stores its partials, and its imported and finished rows.
+//! The definition of the table in which a continuous aggregate stores its partials.
 
 use crate::Context;
 use crate::new_relation::{id_at, new_table};
-use catalog::ViewDef;
-use definitions::continuous::{Imported, Shape};
 use definitions::{ColumnDef, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
 use planner::Layout;
-use proto::{ColumnId, TableId, TimeSlicing};
+use proto::{ColumnId, TimeSlicing};
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
@@ -52,35 +50,6 @@ pub(super) fn partials_table(
     });
     table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
     TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
-}
-
-/// The table of partials with a column for each of the view's, other than its bucket. `source` is what the view groups.
-pub(super) fn with_value_columns(
-    table: TableDef,
-    view: &ViewDef,
-    source: TableId,
-    bucket_column: Option<usize>,
-) -> TableDef {
-    let shape = view.query.bound().ok().and_then(|query| Shape::of(query, source));
-    let columns = view.columns.iter().enumerate().filter(|(at, _)| Some(*at) != bucket_column);
-    let columns = columns.map(|(at, column)| {
-        let name = Imported::column_name(at, shape.as_ref().is_some_and(|shape| shape.shows_key(at)));
-        ColumnDef::new(Imported::column_id(at), name, column.ty.clone())
-    });
-    with_imported_columns(table, columns)
-}
-
-/// The table of partials with these columns for imported and finished rows, in the place of any that it had.
-pub(super) fn with_imported_columns(mut table: TableDef, columns: impl Iterator<Item = ColumnDef>) -> TableDef {
-    table.columns.retain(|column| Imported::position_of(column.id).is_none());
-    for mut column in columns {
-        while table.column(&column.name).is_some() {
-            column.name.push('_');
-        }
-        table.next_column = table.next_column.max(ColumnId(column.id.0 + 1));
-        table.columns.push(column);
-    }
-    table
 }
 
 /// `None`: as it was.

@@ -12,7 +12,8 @@ use crate::statements::upgrade::complete_upgrade;
 use binder::{BoundQuery, Environment, Variables};
 use catalog::CatalogChange;
 use cluster::locks::{Mode, Object, Wanted};
-use ddl::{Caller, Commits, Context, NewHypertable, Server, Upkeep};
+use continuous::Commits;
+use ddl::{Caller, Context, NewHypertable, Server, Upkeep};
 use definitions::{Constraint, TableDef};
 use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
@@ -43,6 +44,10 @@ impl Context for Session {
 
     fn server(&self) -> Server<'_> {
         Server { cluster: &self.txn.cluster, engine: &self.server.engine, rng: &*self.server.rng }
+    }
+
+    fn host(&mut self) -> &mut dyn continuous::Host {
+        self
     }
 
     fn end_sessions<'a>(&'a mut self, database: &'a str) -> BoxFuture<'a, Result<()>> {
@@ -301,8 +306,8 @@ impl Context for Session {
                 Upkeep::CompleteUpgrade => complete_upgrade(&self.server, &self.txn, &mut self.client).await,
                 Upkeep::Job(job) => self.run_job(&job, commits).await,
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
-                Upkeep::ImportBuckets(import) => Box::pin(ddl::import_buckets(self, import)).await,
-                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+                Upkeep::ImportBuckets(import) => Box::pin(continuous::import_buckets(self, import)).await,
+                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits, false).await,
                 Upkeep::UndoDrops(undo) => Box::pin(restore_chunks::undo_drops(self, undo)).await,
                 Upkeep::Revert(table, position) => Box::pin(undo::revert(self, table, position)).await,
                 Upkeep::CheckConfig { owner, check, config } => {

@@ -101,6 +101,18 @@ impl Context for Session {
         })
     }
 
+    fn keep_buckets(&mut self, removal: continuous::Removal) -> Reply<'_, ()> {
+        Box::pin(async move {
+            let before = self.txn.catalog().await.rewritten();
+            let reading = std::mem::replace(&mut self.nesting.reading, Reading::Latest);
+            let parts = std::mem::take(&mut self.nesting.parts);
+            let kept = removal.keep_buckets(self).await;
+            (self.nesting.reading, self.nesting.parts) = (reading, parts);
+            self.nesting.parts.overlook_rewrite(before, self.txn.catalog().await.rewritten());
+            kept
+        })
+    }
+
     fn scope(&mut self) -> Reply<'_, Scope> {
         Box::pin(async move {
             let (context, host) = query::context(self, &Vec::new()).await?;

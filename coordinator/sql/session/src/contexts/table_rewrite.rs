@@ -5,6 +5,7 @@ use crate::session::Session;
 use crate::state::TransactionState;
 use catalog::CatalogChange;
 use cluster::locks::Mode;
+use continuous::{Partials, finished};
 use definitions::TableDef;
 use futures::StreamExt;
 use gateway::ingest::ScatteredRows;
@@ -32,10 +33,15 @@ pub async fn refill(
             || aggregate.coverage.kept_from.is_some()
     };
     if catalog.aggregates_over(table.id).any(would_lose) {
-        return Err(Error::unsupported(
-            "rewriting a hypertable whose continuous aggregates have history or keep the values of each refresh",
-        )
-        .hint("Create a new hypertable with the definition that you need, and fill it with INSERT … SELECT."));
+        catalog.check_version(
+            proto::version::WIRE.current,
+            "rewriting a hypertable whose continuous aggregates have history",
+        )?;
+    }
+    // The truncation makes all buckets stale, which would give finished rows today's values. They get their coverage back.
+    let mut kept = Vec::new();
+    for view in finished::lock_over(session, table.id).await?.into_iter().filter(|_| catalog.keeps_history()) {
+        kept.push(Box::pin(Partials::open(session, view)).await?);
     }
     // It knows the chunks there are now, whose files stay until nobody reads them.
     let rows = query::rows_of_bindable(session, query, &[]).await?;
@@ -48,6 +54,9 @@ pub async fn refill(
     let hypertable = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
     let count = store_rows(&mut session.txn, hypertable, rows).await?;
     session.txn.handle().lock().await.end_rewrite().await?;
+    for partials in kept {
+        Box::pin(partials.close_for_rewrite(session)).await?;
+    }
     Ok(count)
 }
 

@@ -1,5 +1,5 @@
 //! The session's part in a statement that writes: locks, repetition and the commit. The crate `write` plans it and stages its rows.
-//! `with` runs writes within a WITH, and `current_of` connects writes and cursors.
+//! `with` runs writes within a WITH, `current_of` connects writes and cursors, and `erase` deletes from continuous aggregates.
 //!
 //! Invariants
 //! - Who meets a row that an open transaction changes waits for its end (`cluster::locks`). A statement that lost against it
@@ -8,6 +8,7 @@
 //! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
 mod current_of;
+pub mod erase;
 #[cfg(test)]
 mod tests;
 mod with;
@@ -105,6 +106,9 @@ async fn run_plan(
                 // They look after their own races.
                 if !session.nesting.parts.is_running() {
                     Box::pin(write::run_deferred_checks(session, false)).await?;
+                }
+                if session.nesting.procedures_depth == 0 {
+                    session.tell_uncounted().await;
                 }
                 return Ok(run.outcome);
             }

@@ -5,13 +5,13 @@ use crate::session::Session;
 use crate::state::ServerState;
 use catalog::{Action, Age, CatalogChange, CronCommand, Job};
 use cluster::locks::{Mode, Object, Term, Wanted};
+use continuous::{Cause, Commits, Host, Refresh};
 use datafusion::common::ScalarValue;
-use ddl::{Commits, Refresh};
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use gateway::{Cluster, Locks};
 use jobs::{JobRunner, Success, due_chunks, tiering_changes};
-use proto::{Error, Result, SqlState, TimeRanges};
+use proto::{Error, Result, SqlState};
 use service::{Outcome, SqlSession, Startup, TransactionStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -130,33 +130,25 @@ impl Session {
                 let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {
                     return Ok(());
                 };
-                let now = self.now_of(job, start.or(*end)).await?;
-                let window = TimeRanges::between(
-                    start.map_or(i64::MIN, |age| age.before(now)),
-                    end.map_or(i64::MAX, |age| age.before(now)),
-                );
-                self.refresh_aggregate(
-                    Refresh { view: aggregate.view, window: aggregate.bucket.buckets_within(&window), force: false },
-                    commits,
-                )
-                .await
+                let window = continuous::window_of(self, aggregate, (*start, *end)).await?;
+                self.refresh_aggregate(Refresh::new(aggregate.view, window, Cause::Policy), commits).await
             }
             Action::Retention(age) => {
-                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
-                self.expire_chunks(table.id, &chunks, commits).await?;
+                let (table, chunks) = due_chunks(&catalog, job, self.now_for(job, *age).await?)?;
+                self.drop_chunks(table.id, &chunks, commits, true).await?;
                 // The drop may have waited for a restore, which has put rows into these chunks and paused the job.
                 let is_paused = self.txn.catalog().await.job(job.id).is_some_and(|now| now.paused_by.is_some());
                 if job.scheduled && is_paused { Err(catalog::errors::changed_meanwhile("the job")) } else { Ok(()) }
             }
             Action::Tiering(age) => {
-                let (_, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                let (_, chunks) = due_chunks(&catalog, job, self.now_for(job, *age).await?)?;
                 for change in tiering_changes(&self.txn.cluster, &chunks, self.txn.block.now_us).await? {
                     self.txn.change(change).await?;
                 }
                 Ok(())
             }
             Action::Compression(age) => {
-                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                let (table, chunks) = due_chunks(&catalog, job, self.now_for(job, *age).await?)?;
                 for chunk in chunks {
                     self.txn.cluster.nodes().seal(&chunk, &table.layout()).await?;
                     self.txn
@@ -169,18 +161,12 @@ impl Session {
     }
 
     /// What a policy counts such an age from.
-    async fn now_of(&mut self, job: &Job, age: Option<Age>) -> Result<i64> {
-        if !matches!(age, Some(Age::Units(_))) {
-            return Ok(self.txn.block.now_us);
-        }
+    async fn now_for(&mut self, job: &Job, age: Age) -> Result<i64> {
         let catalog = self.txn.catalog().await;
-        let function =
-            job.table.and_then(|table| catalog.table_by_id(table)?.hypertable.as_ref()?.integer_now.as_ref());
-        let function =
-            function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?;
-        let columns = Box::pin(call_by_name(self, function, Vec::new())).await?;
-        let now = columns.first().and_then(|values| definitions::continuous::times_of(values).ok()?.iter().next()?);
-        now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
+        match job.table.and_then(|table| catalog.table_by_id(table)) {
+            Some(table) if matches!(age, Age::Units(_)) => self.now_of(table).await,
+            _ => Ok(self.txn.block.now_us),
+        }
     }
 
     /// Has a job's check function look at its configuration, as the job's owner.

@@ -3,7 +3,7 @@
 use crate::state::ServerState;
 use catalog::CatalogState;
 use cluster::Reads;
-use cluster::errors::is_node_failure;
+use cluster::errors::{FAILOVERS_MAX, may_fail_over};
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use gateway::{Cluster, ReplicaChoice, StatementLinks};
@@ -12,9 +12,6 @@ use proto::{Error, NodeAddress, NodeIdentity, NodeName, NodeQueries, QueryId, Re
 use service::RowStream;
 use service::statistics::SessionWait;
 use std::sync::Arc;
-
-/// Each finds at least one more node down, or one more replica damaged or dropped.
-pub const FAILOVERS_MAX: usize = 4;
 
 /// The nodes as the engine asks for them.
 pub struct ClusterNodes {
@@ -101,9 +98,4 @@ pub fn with_failover(
         Ok::<_, Error>(rows)
     };
     stream::once(begun).try_flatten().boxed()
-}
-
-/// A query that has filled the room for spilled rows would do so again.
-pub fn may_fail_over(error: &Error) -> bool {
-    (is_node_failure(error) && error.code != SqlState::DISK_FULL) || error.code == SqlState::ADMIN_SHUTDOWN
 }

@@ -158,7 +158,7 @@ impl StatementRelations {
             _ => return None,
         };
         let of_partials =
-            || self.catalog.relation_by_id(by_partials(&self.catalog, &self.database, schema, name)?.view);
+            || self.catalog.relation_by_id(self.catalog.aggregate_named(&self.database, schema?, name)?.view);
         find(&self.catalog, &self.database, &self.search_path, schema, name).or_else(of_partials)
     }
 
@@ -203,16 +203,6 @@ impl StatementRelations {
     }
 }
 
-/// `_timescaledb_internal._materialized_hypertable_2` is another name of a continuous aggregate.
-fn by_partials<'a>(
-    catalog: &'a CatalogState,
-    database: &str,
-    schema: Option<&str>,
-    name: &str,
-) -> Option<&'a Arc<ContinuousDef>> {
-    catalog.tables_with(Tag::Place(database, schema?, name)).find_map(|table| catalog.aggregate_in(table.id))
-}
-
 impl Aggregates for StatementRelations {
     fn using(&self, relation: TableId) -> Vec<&Arc<ContinuousDef>> {
         self.catalog.aggregates_with(Tag::Uses(relation.0)).collect()
@@ -238,7 +228,7 @@ impl Aggregates for StatementRelations {
             reads.note_whole(aggregate.hypertable);
         }
         let dirty = self.changes.dirty(&self.catalog, aggregate);
-        match aggregate.has_untracked_source(self.catalog.aggregates()) || self.catalog.has_former_partials(aggregate) {
+        match aggregate.is_always_dirty(self.catalog.aggregates()) || self.catalog.has_former_partials(aggregate) {
             true => dirty.union(&self.catalog.extent(aggregate)),
             false => dirty,
         }

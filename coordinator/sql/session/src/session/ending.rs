@@ -88,7 +88,20 @@ impl Session {
     /// Checks the rows of a COPY that has ended, and runs its AFTER triggers.
     pub async fn check_copied(&mut self) -> Result<()> {
         self.check_staged().await?;
-        Box::pin(write::run_deferred_checks(self, false)).await
+        Box::pin(write::run_deferred_checks(self, false)).await?;
+        self.tell_uncounted().await;
+        Ok(())
+    }
+
+    /// Tells the client of the rows that it has changed in the history of continuous aggregates.
+    pub async fn tell_uncounted(&mut self) {
+        let Some(transaction) = &self.txn.open else { return };
+        let notices = {
+            let mut transaction = transaction.lock().await;
+            let changed = transaction.take_uncounted();
+            continuous::uncounted_notices(transaction.catalog(), &changed)
+        };
+        notices.into_iter().for_each(|notice| self.client.notice(&self.txn, notice));
     }
 
     /// What must be done, or can still fail, before the rows are committed. Returns what is to be sent with them.
@@ -104,6 +117,7 @@ impl Session {
         if self.txn.open.is_some() {
             write::check_deferred(self, true).await?;
         }
+        self.tell_uncounted().await;
         let notifications = match &self.txn.block.effects.channels {
             changes if changes.is_empty() => None,
             changes => Box::pin(self.client.subscription.prepare(changes, &self.txn.cluster)).await?,

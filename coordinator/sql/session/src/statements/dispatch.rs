@@ -5,6 +5,7 @@ use super::plan::{Plan, Typed};
 use super::{backup, control, copy, cursor_statements, ddl_statements, explain, prepared, schema_elements};
 use crate::commands::{lock_table, notifications, setting_statements};
 use crate::dml;
+use crate::dml::erase::{self, AggregateDelete};
 use crate::kinds::{changes_session, stays_in_session};
 use crate::outcomes::done;
 use crate::query::{self, locking, portal_locks};
@@ -33,6 +34,14 @@ pub async fn prepare(
     if binder::writes_in_with(statement) {
         let plan = Box::pin(dml::prepare_with(session, statement, declared, variables)).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::With(Arc::new(plan)) });
+    }
+    if let Statement::Delete(delete) = statement
+        && let Some(view) = erase::target(session, delete).await
+    {
+        let delete =
+            Box::pin(AggregateDelete::new(session, delete, view, Arc::clone(variables), declared.to_vec())).await?;
+        let params = Box::pin(delete.params(session)).await?;
+        return Ok(Typed { params, columns: None, plan: Plan::Erase(Arc::clone(variables)) });
     }
     if statement.is_write() {
         let plan = write::prepare(session, statement, declared, variables, write::Way::Shortest).await?;
@@ -122,6 +131,9 @@ pub async fn execute(
         }
         (statement, Some(Plan::Write(plan, renewal))) => {
             Box::pin(dml::run(session, statement, plan, renewal, &params)).await
+        }
+        (Statement::Delete(delete), Some(Plan::Erase(variables))) => {
+            Box::pin(erase::run(session, delete, variables, &prepared.params, &params)).await
         }
         (Statement::Explain(statement), Some(Plan::Explain(plan))) => {
             Box::pin(explain::run(session, statement, plan, &params)).await

@@ -24,6 +24,8 @@ pub enum Plan {
         unshared: Renewal<(Arc<Parsed>, Plan)>,
     },
     Write(Arc<WritePlan>, Renewal<WritePlan>),
+    /// A DELETE of a continuous aggregate is planned anew for each run, with these variables of its routine.
+    Erase(Arc<binder::Variables>),
     With(Arc<dml::WithPlan>),
     Locking(Arc<LockingPlan>),
     Explain(Arc<ExplainPlan>),

@@ -1,9 +1,11 @@
 //! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text, in which
-//! `ddl::former_keys` rebuilds their keys, and in which their range types get multirange types.
+//! `ddl::former_keys` rebuilds their keys, in which their range types get multirange types, and in which their aggregates
+//! with joins begin to keep their refreshes.
 
 use crate::session::Session;
 use crate::state::{Client, ServerState, TransactionState};
-use catalog::CatalogState;
+use catalog::{CatalogState, Relation};
+use continuous::finished;
 use ddl::upgrade::{Pass, bind_schema, places};
 use gateway::Cluster;
 use proto::{Error, Result};
@@ -33,7 +35,7 @@ pub async fn bind_former_definitions(server: &Arc<ServerState>, cluster: &Arc<Cl
     Ok(())
 }
 
-/// Each type and each table has a transaction of its own. One that fails stays as it is, and the client gets a warning.
+/// Each type, table and aggregate has a transaction of its own. One that fails stays as it is, and the client gets a warning.
 ///
 /// # Errors
 /// When no session can be opened.
@@ -62,6 +64,24 @@ pub async fn complete_upgrade(server: &Arc<ServerState>, txn: &TransactionState,
             let name = format!("{}.{}.{}", table.database, table.schema, table.name);
             let text =
                 format!("{name} keeps values that upper, lower or initcap gave before the upgrade: {}", error.message);
+            client.notice(txn, Notice::warning(error.code, text));
+        }
+    }
+    for aggregate in
+        catalog.aggregates().values().filter(|it| it.finished.is_none() && catalog.keeps_history()).collect::<Vec<_>>()
+    {
+        let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
+        if !finished::has_join(view) {
+            continue;
+        }
+        let registration = server.cancels.register(4, CancellationToken::new());
+        let startup = startup(&catalog, &view.database, "public", registration.pid)?;
+        let mut session = Session::open(server, Arc::default(), &txn.cluster, startup)?;
+        session.enter();
+        let done = Box::pin(finished::keep_joined_rows(&mut session, view.id)).await;
+        if let Err(error) = Box::pin(session.finish(done)).await {
+            let name = format!("{}.{}.{}", view.database, view.schema, view.name);
+            let text = format!("{name} follows its joined tables until its next refresh: {}", error.message);
             client.notice(txn, Notice::warning(error.code, text));
         }
     }

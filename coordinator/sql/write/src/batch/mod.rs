@@ -145,7 +145,7 @@ pub async fn run_batch(
         }
         _ => return Err(Error::internal("a batch has neither rows nor a join")),
     };
-    writer.finish().await?;
+    writer.finish_deletes(session).await?;
     outcomes(session, batch, writer, &owners).await
 }
 

@@ -75,9 +75,13 @@ async fn change_rows(session: &mut Session, key: Place<'_>, gone: &KeyRows, how:
             }
         }
         let new = (how != Change::Remove).then(|| coercion.replaced(&old, &places, &values)).transpose()?;
-        let addresses = Some(Addresses::of(&batch)?.into_batch());
+        let mut addresses = Addresses::of(&batch)?;
+        if let Some((time, _)) = table.time_column() {
+            addresses = addresses.at_times(old.column(time))?;
+        }
+        let addresses = Some(addresses.into_batch());
         writer.write(Some(session), vec![Changes { addresses, old: Some(old), new, ..Changes::of(writing) }]).await?;
     }
     drop(rows);
-    writer.finish().await
+    writer.finish_deletes(session).await
 }

@@ -54,7 +54,7 @@ impl KeyedPlan {
         if !settings.shortcuts.allows(Shortcut::WritesByKey) {
             return Ok(false);
         }
-        let outcome = self.change(session, &settings, statement).await?;
+        let outcome = self.change(session, &settings, statement, writer).await?;
         Shortcut::WritesByKey.note(outcome.is_some());
         match outcome {
             None => return Ok(false),
@@ -73,12 +73,16 @@ impl KeyedPlan {
         session: &mut Session,
         settings: &Settings,
         run: KeyedStatement<'_>,
+        writer: &mut Writer,
     ) -> Result<Option<Outcome>> {
         let KeyedStatement { table, query, params, proposed, is_delete, wants_row } = run;
         if !allows_changes_on_nodes(session, table) {
             return Ok(None);
         }
         let Some(run) = self.write.with_values(table, params, proposed) else { return Ok(None) };
+        if is_delete && writer.removal(session).await?.concerns(run.time) {
+            return Ok(None);
+        }
         let (snapshot, own, reads) = session.read_directly(Some(query)).await?;
         let (transaction, time) = (session.transaction(), run.time);
         let mut transaction = transaction.lock().await;

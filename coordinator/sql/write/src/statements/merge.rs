@@ -1,5 +1,5 @@
 //! MERGE: one query over the source and, beside it, the target yields what is to be done for each row: the row's address, the
-//! number of the WHEN clause that applies, the row as it is to be and, for triggers, as it is.
+//! number of the WHEN clause that applies, the row as it is to be and, for triggers, as it is. In a hypertable, the time of the row follows.
 
 use crate::assign::{RowCoercion, internal};
 use crate::context::{QueryPlan, Session, View};
@@ -92,6 +92,7 @@ pub(crate) async fn prepare(
     {
         std::mem::swap(&mut join.left, &mut join.right);
     }
+    values.extend(table.time_column().map(|(time, _)| old[time].read()));
     let select = Builder::default().select(values, Some(from), Some(number.is(Test::Null, true)));
     let own = target.own(session).await?;
     let query = session.prepare(Arc::new(bound.query(select)), &own).await?;
@@ -145,11 +146,15 @@ impl MergePlan {
             return Ok(None);
         }
         if writing != Writing::Insert {
-            let addresses = Addresses::of(&chosen)?;
+            let mut addresses = Addresses::of(&chosen)?;
             if met.first(&addresses).len() < chosen.num_rows() {
                 let hint = "Ensure that not more than one source row matches any one target row.";
                 let text = "MERGE command cannot affect row a second time";
                 return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+            }
+            let (old, time) = old.split_at(self.old_columns.len());
+            if let Some(time) = time.first() {
+                addresses = addresses.at_times(time)?;
             }
             (rows.addresses, rows.old) = (Some(addresses.into_batch()), coercion.partial(&self.old_columns, old)?);
         }

@@ -42,6 +42,8 @@ pub(super) struct Answer<'a> {
     pub live: TimeRanges,
     pub history: TimeRanges,
     pub raw: TimeRanges,
+    /// The periods within `raw` whose rows do not count, because the history stands for them.
+    pub ignored: TimeRanges,
 }
 
 impl Answer<'_> {
@@ -76,20 +78,12 @@ impl Answer<'_> {
             let (keys, calls) = of_rows.split_at(found.keys.len());
             arms.push(grouped(self.rows(rewriter)?, "partial", keys.to_vec(), calls.to_vec())?);
         }
-        let mut plan = united(arms)?;
+        let plan = united(arms)?;
         let mut keys =
             of_rows.into_iter().zip(plan.schema().columns().into_iter().map(Expr::Column)).collect::<Vec<_>>();
         let mut stored = keys.split_off(found.keys.len());
         let above = |expr: &Expr| replaced(expr.clone(), |part| paired(&keys, part));
-        for step in &grouping.steps {
-            plan = match step {
-                Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
-                Step::Join { other, kind, condition } => LogicalPlanBuilder::from(plan)
-                    .join_on(LogicalPlan::clone(other), *kind, condition.iter().map(above))?
-                    .build()?,
-            };
-        }
-        let plan = unnested(plan, &found.calls, &mut stored, &grouping.schema)?;
+        let plan = unnested(joined(plan, &grouping.steps, above)?, &found.calls, &mut stored, &grouping.schema)?;
         let read = |expr: Expr| replaced(expr, |part| paired(&stored, part));
         let calls = found.calls.iter().enumerate().map(|(position, call)| match call {
             StoredCall::States(states) => {
@@ -112,7 +106,11 @@ impl Answer<'_> {
     }
 
     fn rows(&self, rewriter: &Rewriter<'_>) -> Result<LogicalPlan> {
-        let conditions = [vec![in_ranges(self.layout.time.clone(), &self.raw)], self.grouping.filters.clone()].concat();
+        let conditions = [
+            vec![in_ranges(self.layout.time.clone(), &self.raw.without(&self.ignored))],
+            self.grouping.filters.clone(),
+        ]
+        .concat();
         filtered(rewriter.source(&self.grouping.source, None)?, conditions)
     }
 
@@ -216,6 +214,19 @@ fn table(relation: Option<Relation>) -> Result<Table> {
         Some(Relation::Table { def, chunks }) => Ok((def, chunks)),
         _ => Err(raise(Error::internal("a continuous aggregate has lost a table"))),
     }
+}
+
+/// The plan with the joins and conditions of a grouping. `above` says how it names what those read of the source.
+pub(super) fn joined(mut plan: LogicalPlan, steps: &[Step], above: impl Fn(&Expr) -> Expr) -> Result<LogicalPlan> {
+    for step in steps {
+        plan = match step {
+            Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
+            Step::Join { other, kind, condition } => LogicalPlanBuilder::from(plan)
+                .join_on(LogicalPlan::clone(other), *kind, condition.iter().map(&above))?
+                .build()?,
+        };
+    }
+    Ok(plan)
 }
 
 /// Under names that no column of a user's has.

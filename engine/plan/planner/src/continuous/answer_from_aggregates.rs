@@ -164,8 +164,9 @@ impl<'a> Rewriter<'a> {
         let (computed, reads_source) = self.covered(aggregate, freshness);
         let dirty = if reads_source { self.aggregates.dirty(aggregate) } else { TimeRanges::default() };
         let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&computed);
+        let (raw, ignored) = (raw.without(&aggregate.closed_spans()), aggregate.coverage.history.clone());
         let (live, history) = (computed.without(&raw), computed.intersection(&aggregate.coverage.archived));
-        self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
+        self.answered(Answer { aggregate, layout, grouping, found, live, history, raw, ignored })
     }
 
     /// The buckets in which the view's query is computed, and whether its dirty spans are read from the source.
@@ -198,7 +199,8 @@ impl<'a> Rewriter<'a> {
             columns.iter().find(|column| column.name == *name).cloned().map(Expr::Column)
         });
         let source = source.map_children(|lower| self.rewritten(lower, Freshness::RealTime).map(Transformed::yes))?;
-        filtered(source.data, vec![in_ranges(time, &self.covered(aggregate, freshness).0)])
+        let counted = self.covered(aggregate, freshness).0.without(&aggregate.coverage.history);
+        filtered(source.data, vec![in_ranges(time, &counted)])
     }
 
     /// Automatic use.
@@ -272,6 +274,7 @@ impl<'a> Rewriter<'a> {
         let clean = aggregate
             .spans_of(times)
             .intersection(&aggregate.coverage.computed())
+            .without(&aggregate.bucket.spans_around(&aggregate.coverage.history))
             .without(&self.aggregates.dirty(aggregate).union(&self.outdated(aggregate, &layout)));
         let live = aggregate.bucket.spans_within(&exact).intersection(&clean);
         if live.is_empty() {
@@ -281,7 +284,16 @@ impl<'a> Rewriter<'a> {
             return Err("its groups have too few rows");
         }
         let raw = wanted.intersection(times).without(&live);
-        Ok(Answer { aggregate, layout, grouping, found, live, history: TimeRanges::default(), raw })
+        Ok(Answer {
+            aggregate,
+            layout,
+            grouping,
+            found,
+            live,
+            history: TimeRanges::default(),
+            raw,
+            ignored: TimeRanges::default(),
+        })
     }
 
     fn answered(&self, answer: Answer<'_>) -> Result<LogicalPlan> {

@@ -130,26 +130,7 @@ pub(super) fn derive_in(
         }
         false => query,
     };
-    let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
-    let plan = unsealed(plan.map_err(raise)?, state, Vec::new(), None)?;
-    let (mut found, mut has_groups) = (None, false);
-    // DISTINCT ON is a grouping in the plan too.
-    query.bound().map_err(raise)?.query.visit_queries(&mut |query| {
-        has_groups |= matches!(&query.body, tree::Body::Select(select) if select.grouping.is_some());
-    });
-    plan.apply_with_subqueries(|node| {
-        if let LogicalPlan::Aggregate(groups) = node {
-            found = Grouping::of(groups, state, &|node| rewriter.reference(node) == Some((view, source)));
-        }
-        Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
-    })?;
-    let grouping = found.filter(|_| has_groups).ok_or_else(|| match has_groups {
-        true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no windows, limits, grouping sets, set-returning or volatile functions, and no functions that need the session."),
-        false => {
-            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
-            raise(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
-        }
-    })?;
+    let (plan, grouping) = view_grouping(view, source, &query, state, scope)?;
     let time = match (&grouping.source, rewriter.aggregates.all().get(&source)) {
         (LogicalPlan::TableScan(scan), _) => {
             scope.relation(&name_of(&scan.table_name)).and_then(|relation| Some(relation.table()?.time_column()?.0))
@@ -173,6 +154,38 @@ pub(super) fn derive_in(
         layout.shown_bucket = finished.bucket_column;
     }
     Ok((layout, grouping.source))
+}
+
+/// The plan of the view's `query`, and the `GROUP BY` in it that reads the source.
+pub(super) fn view_grouping(
+    view: TableId,
+    source: TableId,
+    query: &ViewQuery,
+    state: &SessionState,
+    scope: &Scope,
+) -> Result<(LogicalPlan, Grouping)> {
+    let rewriter = Rewriter::new(state, scope)?;
+    let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, query));
+    let plan = unsealed(plan.map_err(raise)?, state, Vec::new(), None)?;
+    let (mut found, mut has_groups) = (None, false);
+    // DISTINCT ON is a grouping in the plan too.
+    query.bound().map_err(raise)?.query.visit_queries(&mut |query| {
+        has_groups |= matches!(&query.body, tree::Body::Select(select) if select.grouping.is_some());
+    });
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::Aggregate(groups) = node {
+            found = Grouping::of(groups, state, &|node| rewriter.reference(node) == Some((view, source)));
+        }
+        Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    let grouping = found.filter(|_| has_groups).ok_or_else(|| match has_groups {
+        true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no windows, limits, grouping sets, set-returning or volatile functions, and no functions that need the session."),
+        false => {
+            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
+            raise(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
+        }
+    })?;
+    Ok((plan, grouping))
 }
 
 /// The time that a column of the source holds.

@@ -3,21 +3,26 @@
 use super::answer::{grouped, numbered};
 use super::answer_from_aggregates::Rewriter;
 use super::derivation::derive_in;
+use super::keys;
 use super::layout::Layout;
 use super::series::Series;
-use crate::context::Scope;
+use crate::context::{QueryContext, Scope};
 use crate::scans::provider::HypertableProvider;
+use crate::state::session_state;
 use crate::target::ADDRESS;
 use datafusion::common::{Result, internal_err};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident, lit, not};
 use definitions::continuous::ContinuousDef;
+use functions::error::from_datafusion;
+use functions::options::QueryMemory;
 use functions::scalar::cast_to;
 use optimizer::rewrites::stages;
 use proto::{ChunkId, TimeRanges};
 use semantics::continuous::{in_ranges, span_start};
 use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
+use tree::stack::with_large_stack;
 
 pub enum Maintenance {
     /// New partials, with all their columns and then the number of their rows.
@@ -39,14 +44,26 @@ pub enum Maintenance {
     History,
     /// All columns of all partials in these spans.
     Stored(TimeRanges),
+    /// The live `partials` of some spans and the history of some, or else all imported and finished rows. Each has its address, its
+    /// start, whether that is in `shown`, and then the columns of the view at [`Maintenance::key_positions`].
+    Keys { partials: Option<(TimeRanges, TimeRanges)>, shown: TimeRanges },
     /// A `Compute` or a `Locate` for these series only.
     Only(Series, Box<Maintenance>),
 }
 
 impl Maintenance {
+    /// Which columns of the aggregate's view are its bucket or its keys.
+    ///
+    /// # Errors
+    /// When the definition cannot be planned.
+    pub fn key_positions(aggregate: &ContinuousDef, context: &QueryContext) -> proto::Result<Vec<usize>> {
+        let (scope, state) = (Scope::new(context), session_state(&context.settings, QueryMemory::default()));
+        with_large_stack(|| keys::positions(aggregate, &state, &scope)).map_err(from_datafusion)
+    }
+
     /// Analyzed.
     pub(crate) fn plan(&self, aggregate: &ContinuousDef, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
-        let (rewriter, none) = (Rewriter::for_refresh(state, scope)?, TimeRanges::default());
+        let rewriter = Rewriter::for_refresh(state, scope)?;
         let (layout, source) = rewriter.stored_layout(aggregate)?;
         let (query, series) = match self {
             Maintenance::Only(series, query) => (&**query, Some(series)),
@@ -90,11 +107,15 @@ impl Maintenance {
                 let all = rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)?;
                 filtered(all, vec![is_partial()])
             }
+            Maintenance::Keys { partials, shown } => {
+                let keys = keys::plan(aggregate, &layout, (partials.as_ref(), shown), state, scope)?;
+                stages::after_analysis(keys, state.config_options())
+            }
             Maintenance::Only(..) => internal_err!("a query of a refresh is limited twice"),
             Maintenance::History => rewriter.partials(
                 aggregate,
                 &layout,
-                (&none, &aggregate.coverage.irreplaceable()),
+                (&aggregate.closed_spans(), &aggregate.coverage.archived.union(&aggregate.coverage.imported.buckets)),
                 HypertableProvider::new,
             ),
         }

@@ -8,7 +8,7 @@
 //! `calls` says what is stored for each aggregate function, with `joined` and `collected` for those that have no states of their own.
 //!
 //! `basis` says how long such a plan is right · `immutable` says what may be stored · `maintenance` has the plans of a refresh,
-//! and `series` limits them.
+//! and `series` limits them · `keys` has the plan of a `DELETE`.
 
 mod answer;
 mod answer_from_aggregates;
@@ -19,6 +19,7 @@ mod derivation;
 mod grouping;
 mod immutable;
 mod joined;
+mod keys;
 mod layout;
 mod maintenance;
 mod matching;

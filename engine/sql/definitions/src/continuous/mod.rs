@@ -7,8 +7,9 @@
 //! Invariants
 //! - All ranges of a `Coverage` are whole spans.
 //! - A group has one *live* partial in a span that is not dirty, which equals the aggregate of its rows there.
-//! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
-//!   refresh changes them: it removes them. Live partials in these spans have `late` set.
+//! - The source's rows do not count in the periods of `Coverage::history`. A span that lies wholly in them is *closed*: it is never
+//!   dirty, and all its partials are history.
+//! - In other `archived` spans, the partials of dropped rows have the column `late` false, and the live partials have it true.
 //! - [`Imported`] buckets have no partials, are never dirty, and answer no query of the hypertable.
 //! - An aggregate with [`Finished`] rows shows those, and not its partials, up to its watermark.
 
@@ -22,6 +23,7 @@ use crate::{ChunkDef, DateParsingContext, SharedMap, TableDef};
 use arrow::array::{Array, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
+use arrow::temporal_conversions::timestamp_us_to_datetime;
 use parking_lot::Mutex;
 use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
@@ -116,7 +118,13 @@ pub struct Coverage {
     /// that lacks the field. `Layout::outdated` says where that matters, and the first refresh narrows the field down to that.
     #[serde(default = "TimeRanges::all")]
     pub former_rule: TimeRanges,
-    /// Where there is history.
+    /// The periods in which the source's rows do not count, because what is stored stands for them. They include imported buckets.
+    #[serde(default, skip_serializing_if = "TimeRanges::is_empty")]
+    pub history: TimeRanges,
+    /// The times of the chunks that were dropped. Only a forced refresh computes their buckets from the source again.
+    #[serde(default, skip_serializing_if = "TimeRanges::is_empty")]
+    pub dropped: TimeRanges,
+    /// The spans that have partials of dropped rows.
     pub archived: TimeRanges,
     /// Where a group may have several partials: history and a live one, or history of several drops.
     pub split: TimeRanges,
@@ -181,6 +189,43 @@ impl ContinuousDef {
         })
     }
 
+    /// Whether its partials can be outdated although no span is dirty. A lower aggregate that shows only what it has stored, and
+    /// whose rows depend on nothing else, makes spans stale whenever those rows change.
+    pub fn is_always_dirty(&self, all: &SharedMap<TableId, Arc<ContinuousDef>>) -> bool {
+        let is_tracked = |lower: &Arc<ContinuousDef>| {
+            lower.finished.is_some() && lower.materialized_only && lower.bucket_column.is_some()
+        };
+        self.has_untracked_source(all) && !all.get(&self.source).is_some_and(is_tracked)
+    }
+
+    /// Whether it shows each bucket as its last refresh has left it. Otherwise it is live, and follows its source at once.
+    pub fn keeps_refreshes(&self) -> bool {
+        self.materialized_only || self.finished.is_some()
+    }
+
+    /// The spans that lie wholly in history.
+    pub fn closed_spans(&self) -> TimeRanges {
+        self.bucket.spans_within(&self.coverage.history)
+    }
+
+    /// The times at which a change of the hypertable would have counted, if they were not history.
+    pub fn ignored_times(&self) -> TimeRanges {
+        match self.source == self.hypertable {
+            true => self.coverage.history.clone(),
+            false => self.coverage.history.without(&self.coverage.dropped),
+        }
+    }
+
+    /// A time as a message shows it, and as `refresh_continuous_aggregate` reads it.
+    pub fn shown_time(&self, time: i64) -> String {
+        match timestamp_us_to_datetime(time) {
+            _ if self.bucket.clock == WallClock::Integers => time.to_string(),
+            Some(timestamp) => format!("{timestamp}+00"),
+            None if time < 0 => "-infinity".to_owned(),
+            None => "infinity".to_owned(),
+        }
+    }
+
     /// Whether it stores partials.
     pub fn has_states(&self) -> bool {
         self.finished.is_none_or(|finished| finished.count_column.is_some())
@@ -211,7 +256,12 @@ impl ContinuousDef {
 
     /// The spans that rows of the hypertable at these times count in.
     pub fn spans_of(&self, times: &TimeRanges) -> TimeRanges {
-        self.bucket.spans_around(&self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times)))
+        self.bucket.spans_around(&self.lower_starts(times))
+    }
+
+    /// The times that rows of the hypertable at these times have in its source.
+    pub fn lower_starts(&self, times: &TimeRanges) -> TimeRanges {
+        self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times))
     }
 }
 
@@ -225,9 +275,19 @@ impl Coverage {
         self.kept().without(&self.imported.buckets)
     }
 
+    /// The times at which the source's rows count.
+    pub fn counted(&self) -> TimeRanges {
+        self.computed().without(&self.history)
+    }
+
     /// Where it stores what cannot be computed from its source again.
     pub fn irreplaceable(&self) -> TimeRanges {
-        self.archived.union(&self.imported.buckets)
+        self.archived.union(&self.imported.buckets).union(&self.history)
+    }
+
+    /// Lets the source's rows count again at these times. The caller removes what is stored there.
+    pub fn forget_history(&mut self, times: &TimeRanges) {
+        (self.history, self.dropped) = (self.history.without(times), self.dropped.without(times));
     }
 }
 

@@ -7,7 +7,7 @@ use crate::state::roles::identified;
 use crate::state::transaction::TransactionState;
 use crate::state::transaction::block::{Block, Ending};
 use catalog::FunctionDef;
-use ddl::Commits;
+use continuous::Commits;
 use proto::{Error, Result, SqlState, TableId};
 use settings::{Variables, check_settable};
 

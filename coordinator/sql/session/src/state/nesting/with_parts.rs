@@ -60,6 +60,13 @@ impl WithParts {
         }
     }
 
+    /// The statement itself has changed what an aggregate stores, which has moved the catalog's `rewritten` from `before` to `after`.
+    pub fn overlook_rewrite(&mut self, before: proto::CommitSeq, after: proto::CommitSeq) {
+        if let Some((_, rewritten)) = self.snapshot.as_mut().filter(|(_, rewritten)| before <= *rewritten) {
+            *rewritten = after.max(*rewritten);
+        }
+    }
+
     pub fn done_count(&self) -> usize {
         self.rows.len()
     }

@@ -5,8 +5,9 @@ use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use catalog::{Action, CatalogChange, CatalogState, ChunkMove, ChunkRestore, Tag};
 use cluster::locks::Mode;
+use continuous::{Cause, Commits, Partials, Refresh};
+use ddl::Context;
 use ddl::errors::{invalid_value, wrong_state};
-use ddl::{Commits, Context, Partials, Refresh};
 use definitions::continuous::times_of;
 use planner::Layout;
 use proto::{Error, Result, TableId, TimeRanges};
@@ -89,7 +90,7 @@ impl Run {
         let former = former.ok_or_else(unasked)?;
         let repair = step.repairs.iter().find(|repair| repair.partials == table);
         if let Some(repair) = repair {
-            let history = history_in(rows, &repair.copied)?;
+            let history = history_in(rows, &repair.copied, &repair.closed)?;
             return Box::pin(write::reinsert(session, former, &history, false)).await.map(drop);
         }
         if table != self.plan.table.id {
@@ -137,12 +138,10 @@ impl Run {
             let spans = changed.entry(repair.view).or_default();
             *spans = spans.union(&repair.changed);
         }
-        let notices_count = session.client.notices.len();
         for (view, spans) in changed {
             let window = catalog.aggregate(view)?.bucket.buckets_around(&spans);
-            session.refresh_aggregate(Refresh { view, window, force: false }, Commits::Never).await?;
+            session.refresh_aggregate(Refresh::new(view, window, Cause::Upkeep), Commits::Never).await?;
         }
-        session.client.notices.truncate(notices_count);
         Ok(())
     }
 
@@ -222,10 +221,11 @@ fn views_over(catalog: &CatalogState, table: TableId) -> Vec<TableId> {
 }
 
 /// The history and the imported rows among partials, in spans that have such.
-fn history_in(partials: &RecordBatch, spans: &TimeRanges) -> Result<RecordBatch> {
+fn history_in(partials: &RecordBatch, spans: &TimeRanges, closed: &TimeRanges) -> Result<RecordBatch> {
     let starts = times_of(partials.column(Layout::START).as_ref())?;
     let late = partials.column(Layout::LATE).as_boolean_opt().ok_or_else(unasked)?;
-    let wanted = (0..partials.num_rows()).map(|row| !late.value(row) && spans.contains(starts.value(row)));
+    let wanted = (0..partials.num_rows())
+        .map(|row| (!late.value(row) || closed.contains(starts.value(row))) && spans.contains(starts.value(row)));
     filter_record_batch(partials, &BooleanArray::from(wanted.collect::<Vec<bool>>()))
         .map_err(|error| Error::internal(error.to_string()))
 }

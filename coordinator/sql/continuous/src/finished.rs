@@ -1,11 +1,8 @@
 //! The finished rows of a continuous aggregate (`definitions::continuous::Finished`): when it begins and ceases to store them, and
 //! how a refresh writes them. The caller has locked [`views_to_lock`], unless a function says otherwise.
 
-use super::calls::Calls;
-use super::continuous::put;
-use super::imported::stored;
-use super::partials_table::with_value_columns;
-use crate::{Context, Partials};
+use crate::imported::stored;
+use crate::{Calls, Host, Partials, put, with_value_columns};
 use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};
 use definitions::TableDef;
@@ -20,26 +17,19 @@ use std::sync::Arc;
 use tree::{Body, Builder, Computed, Reader};
 
 /// The first cluster version whose servers all tell finished rows from partials.
-pub(super) const FINISHED_VERSION: u32 = 25;
+pub const FINISHED_VERSION: u32 = 25;
 
 /// The aggregate, and those that its finished rows can outdate.
 pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
-    let mut views = vec![view];
-    if let Some(own) = catalog.aggregates().get(&view).filter(|own| own.finished.is_some()) {
-        for upper in catalog.aggregates_over(own.hypertable) {
-            if views.contains(&upper.source) {
-                views.push(upper.view);
-            }
-        }
-    }
-    views
+    let has_rows = catalog.aggregates().get(&view).is_some_and(|own| own.keeps_refreshes());
+    if has_rows { catalog.aggregates_from(view) } else { vec![view] }
 }
 
 /// Locks the aggregates with finished rows over a hypertable that the caller has locked, and returns their views.
 ///
 /// # Errors
 /// Of locks.
-pub async fn lock_over(session: &mut dyn Context, table: TableId) -> Result<Vec<TableId>> {
+pub async fn lock_over(session: &mut dyn Host, table: TableId) -> Result<Vec<TableId>> {
     let catalog = session.catalog().await;
     let views: Vec<_> = catalog.aggregates_over(table).filter(|it| it.finished.is_some()).map(|it| it.view).collect();
     if !views.is_empty() {
@@ -52,7 +42,7 @@ pub async fn lock_over(session: &mut dyn Context, table: TableId) -> Result<Vec<
 ///
 /// # Errors
 /// Of its query.
-pub async fn begin_if_needed(session: &mut dyn Context, view: TableId) -> Result<()> {
+pub async fn begin_if_needed(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
     if aggregate.finished.is_none() && catalog.cluster_version() >= FINISHED_VERSION && is_needed(&catalog, aggregate)?
@@ -62,40 +52,74 @@ pub async fn begin_if_needed(session: &mut dyn Context, view: TableId) -> Result
     Ok(())
 }
 
-/// After its query or its option `materialized_only` has been set.
-pub(super) async fn follow_definition(session: &mut dyn Context, view: TableId) -> Result<()> {
+/// Converts an aggregate with a join that an earlier release has made. This function takes the locks itself.
+///
+/// # Errors
+/// Of its query.
+pub async fn keep_joined_rows(session: &mut dyn Host, view: TableId) -> Result<()> {
+    let views = session.catalog().await.aggregates_from(view);
+    Partials::lock(session, &views).await?;
+    begin_if_needed(session, view).await
+}
+
+/// Makes an aggregate that keeps its refreshes store finished rows, if its query allows that. Its partials can then change without
+/// changing what it shows.
+pub(crate) async fn begin_if_possible(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
-    if aggregate.finished.is_some() && aggregate.has_states() && !is_needed(&catalog, aggregate)? {
-        cease(session, view).await?;
-    }
-    begin_if_needed(session, view).await?;
-    let definition = view_of(&catalog, view)?;
-    if session.catalog().await.aggregate(view)?.finished.is_none() && definition.query.reads().len() > 1 {
-        let text = format!("continuous aggregate \"{}\" reads its joined tables at query time", definition.name);
-        let notice = Notice::notice(text).detail("A change of those tables also changes its old buckets.");
-        session.notice(match aggregate.materialized_only {
-            true => notice,
-            false => notice.hint("Set timescaledb.materialized_only to keep the values of each refresh."),
-        });
+    if aggregate.finished.is_none() && shape_of(view_of(&catalog, view)?, aggregate.source).is_ok() {
+        begin(session, view).await?;
     }
     Ok(())
 }
 
-/// Where the rest of the query depends on nothing but the states, these give the same rows at any time.
-fn is_needed(catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<bool> {
+/// Follows a change of its query or of its option `materialized_only`.
+///
+/// # Errors
+/// Of its query.
+pub async fn follow_definition(session: &mut dyn Host, view: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let aggregate = catalog.aggregate(view)?;
+    let is_live = !aggregate.materialized_only && aggregate.has_states() && !is_needed(&catalog, aggregate)?;
+    if aggregate.finished.is_some() && is_live {
+        cease(session, view).await?;
+    }
+    begin_if_needed(session, view).await?;
+    let catalog = session.catalog().await;
+    let (aggregate, definition) = (catalog.aggregate(view)?, view_of(&catalog, view)?);
+    if aggregate.finished.is_some() && !aggregate.materialized_only && has_join(definition) {
+        let text = format!("continuous aggregate \"{}\" shows late rows only after a refresh", definition.name);
+        let detail = "It has a join, so it keeps each bucket as its last refresh has computed it.";
+        session.notice(Notice::notice(text).detail(detail));
+    }
+    Ok(())
+}
+
+/// Whether the view reads any relation beside its source.
+pub fn has_join(view: &ViewDef) -> bool {
+    view.query.reads().len() > 1
+}
+
+/// Whether the aggregate has to store finished rows. It need not if the rest of its query depends on nothing but the states, because
+/// those give the same rows at any time. But an aggregate that is built on it could not tell when its states were refreshed.
+///
+/// # Errors
+/// For a view whose stored text has not been bound.
+pub fn is_needed(catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<bool> {
     let view = view_of(catalog, aggregate.view)?;
-    if view.query.bound().ok().and_then(|query| Shape::of(query, aggregate.source)).is_none() {
+    if shape_of(view, aggregate.source).is_err() {
         return Ok(false);
     }
     let (calls, reads_more) = (Calls::of(catalog, view)?, aggregate.bucket_column.is_none());
+    let is_read = aggregate.materialized_only && catalog.aggregates_from(view.id).len() > 1;
     Ok(calls.is_mutable()
         || (reads_more && calls.may_follow_zone)
-        || (aggregate.materialized_only && (reads_more || !calls.routines.is_empty())))
+        || (aggregate.materialized_only && (reads_more || !calls.routines.is_empty()))
+        || (catalog.keeps_history() && (has_join(view) || is_read)))
 }
 
 /// Stores what the view shows now, up to the last bucket that has been refreshed. A real-time view goes on computing later ones.
-async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
+async fn begin(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let (mut aggregate, definition) = (ContinuousDef::clone(catalog.aggregate(view)?), view_of(&catalog, view)?);
     let layout = Layout::of_view(view, aggregate.source, &session.query_context().await?)?;
@@ -110,10 +134,14 @@ async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
         bucket_column,
     );
     let (has_partials, reads_source) = (catalog.has_chunks(table.id), !aggregate.materialized_only);
+    // Aggregates that are built on it have read it in real time until now.
+    let unshown =
+        if reads_source { TimeRanges::default() } else { Partials::open_coverage(session, view).await?.coverage.stale };
     aggregate.finished = Some(Finished { bucket_column, count_column: Some(layout.first_state()) });
     aggregate.layout = Default::default();
     aggregate.coverage.version += 1;
     put(session, aggregate, table).await?;
+    outdate_upper(session, view, unshown).await?;
     if !has_partials {
         return Ok(());
     }
@@ -127,11 +155,12 @@ async fn begin(session: &mut dyn Context, view: TableId) -> Result<()> {
     Ok(())
 }
 
-/// The buckets whose raw rows are all gone keep their values, as imported ones.
-async fn cease(session: &mut dyn Context, view: TableId) -> Result<()> {
+/// The buckets that are history keep their values, as imported ones.
+async fn cease(session: &mut dyn Host, view: TableId) -> Result<()> {
     let (mut partials, catalog) = (Partials::open_coverage(session, view).await?, session.catalog().await);
     let former = Arc::clone(&partials.aggregate);
-    if former.coverage.watermark.is_some() {
+    let calls = Calls::of(&catalog, view_of(&catalog, view)?)?;
+    if former.coverage.watermark.is_some() && (former.bucket_column.is_none() || !calls.routines.is_empty()) {
         let name = catalog.shown_name(&partials.table);
         let text = format!("continuous aggregate \"{name}\" no longer keeps the values of each refresh");
         let detail = "The buckets that have raw rows now follow today's joined rows and functions.";
@@ -140,7 +169,13 @@ async fn cease(session: &mut dyn Context, view: TableId) -> Result<()> {
     if let Some(bucket_column) = former.finished.and_then(|finished| finished.bucket_column) {
         let with_rows = former.bucket.buckets_around(&catalog.extent(&former));
         let history = former.bucket.buckets_around(&former.coverage.archived).without(&with_rows);
+        let history = history.union(&partials.closed_buckets()).intersection(&former.coverage.computed());
         partials.clear(session, &history, &history).await?;
+        if catalog.keeps_history() {
+            let dropped = former.bucket.buckets_around(&former.coverage.dropped).intersection(&history);
+            partials.coverage.history = partials.coverage.history.union(&history);
+            partials.coverage.dropped = partials.coverage.dropped.union(&dropped);
+        }
         partials.set_imported(former.coverage.imported.buckets.union(&history))?;
         partials.coverage.imported.bucket_column = bucket_column;
     }
@@ -157,12 +192,7 @@ async fn cease(session: &mut dyn Context, view: TableId) -> Result<()> {
 ///
 /// # Errors
 /// `0A000` for an aggregate that cannot store finished rows, `55000` before the upgrade is finalized.
-pub(crate) async fn keep_rows(
-    session: &mut dyn Context,
-    view: TableId,
-    changed: &BTreeSet<u32>,
-    what: &str,
-) -> Result<()> {
+pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet<u32>, what: &str) -> Result<()> {
     let catalog = Partials::lock(session, &[view]).await?;
     let (aggregate, definition) = (catalog.aggregate(view)?, view_of(&catalog, view)?);
     let what = format!("changing {what}, which the continuous aggregate \"{}\" calls,", definition.name);
@@ -182,7 +212,10 @@ pub(crate) async fn keep_rows(
 }
 
 /// Leaves only the finished rows, if the aggregate has such.
-pub(crate) async fn drop_states(session: &mut dyn Context, view: TableId) -> Result<()> {
+///
+/// # Errors
+/// Of nodes.
+pub async fn drop_states(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(finished) = catalog.aggregate(view)?.finished.filter(|it| it.count_column.is_some()) else {
         return Ok(());
@@ -191,12 +224,12 @@ pub(crate) async fn drop_states(session: &mut dyn Context, view: TableId) -> Res
     // The refresh point stays, so that the next refresh can still ask the nodes what has changed.
     partials.coverage = partials.aggregate.coverage.clone();
     partials.remove(session, Maintenance::Locate { live: TimeRanges::all(), history: TimeRanges::all() }).await?;
-    partials.warn_of_open_bucket(session, &catalog, &partials.coverage.archived);
+    partials.open_bucket_warning(&catalog).into_iter().for_each(|warning| session.notice(warning));
     partials.close(session).await?;
     redefine(session, view, Some(Finished { count_column: None, ..finished })).await
 }
 
-async fn redefine(session: &mut dyn Context, view: TableId, finished: Option<Finished>) -> Result<()> {
+async fn redefine(session: &mut dyn Host, view: TableId, finished: Option<Finished>) -> Result<()> {
     let catalog = session.catalog().await;
     let mut aggregate =
         ContinuousDef { finished, layout: Default::default(), ..ContinuousDef::clone(catalog.aggregate(view)?) };
@@ -206,26 +239,24 @@ async fn redefine(session: &mut dyn Context, view: TableId, finished: Option<Fin
 }
 
 /// Computes the finished rows of the buckets around these spans again, if the aggregate has such, and returns their number.
-/// Without `reads_source` its partials must be up to date there.
-///
-/// # Errors
-/// Of its query.
-pub async fn refresh(session: &mut dyn Context, view: TableId, spans: &TimeRanges, reads_source: bool) -> Result<u64> {
+/// Its partials must be up to date there.
+pub(crate) async fn refresh(session: &mut dyn Host, view: TableId, spans: &TimeRanges) -> Result<u64> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
     let mut buckets = aggregate.bucket.buckets_around(spans).intersection(&aggregate.coverage.computed());
+    buckets = buckets.without(&aggregate.bucket.buckets_within(&aggregate.coverage.history));
     if !aggregate.has_states() {
         buckets = buckets.without(&aggregate.bucket.buckets_around(&aggregate.coverage.archived));
     }
     if aggregate.finished.is_none() || buckets.is_empty() {
         return Ok(0);
     }
-    let rows_count = write(session, Finishing { view, buckets: buckets.clone(), reads_source }).await?;
+    let rows_count = write(session, Finishing { view, buckets: buckets.clone(), reads_source: false }).await?;
     outdate_upper(session, view, buckets).await?;
     Ok(rows_count)
 }
 
-async fn write(session: &mut dyn Context, finishing: Finishing) -> Result<u64> {
+async fn write(session: &mut dyn Host, finishing: Finishing) -> Result<u64> {
     let (view, catalog) = (finishing.view, session.catalog().await);
     let (definition, partials) = (view_of(&catalog, view)?, Partials::unchanged(&catalog, view)?);
     let (aggregate, computed) = (&partials.aggregate, partials.coverage.computed());
@@ -237,7 +268,14 @@ async fn write(session: &mut dyn Context, finishing: Finishing) -> Result<u64> {
     let batches = rows.map(move |batch| stored(&batch?, bucket_column, &table));
     let rows_count = session.insert(&partials.table, batches.boxed()).await?;
     session.transaction().lock().await.flush().await?;
+    move_watermark(session, view).await?;
+    Ok(rows_count)
+}
 
+/// Sets the watermark after finished rows have come or gone.
+pub(crate) async fn move_watermark(session: &mut dyn Host, view: TableId) -> Result<()> {
+    let partials = Partials::unchanged(&*session.catalog().await, view)?;
+    let (aggregate, computed) = (&partials.aggregate, partials.coverage.computed());
     // The bucket that was the last one usually still has rows, which saves reading the earlier ones.
     let last = partials.coverage.watermark.map_or(i64::MIN, |end| end.saturating_sub(1));
     let recent = aggregate.bucket.buckets_around(&TimeRanges::between(last, i64::MAX)).intersection(&computed);
@@ -247,22 +285,30 @@ async fn write(session: &mut dyn Context, finishing: Finishing) -> Result<u64> {
     }
     let watermark = aggregate.bucket.buckets_around(&spans.latest(1)).iter().next_back().map(|bucket| bucket.end());
     let coverage = Coverage { watermark, ..session.catalog().await.aggregate(view)?.coverage.clone() };
-    session.change(CatalogChange::SetCoverage { view, coverage }).await?;
-    Ok(rows_count)
+    session.change(CatalogChange::SetCoverage { view, coverage }).await
 }
 
-/// No change of a chunk tells the aggregates that are built on this one that its rows have changed in these buckets.
-async fn outdate_upper(session: &mut dyn Context, view: TableId, buckets: TimeRanges) -> Result<()> {
+/// No change of a chunk tells the aggregates that are built on this one that its rows have changed in these buckets. Returns the
+/// spans that this makes stale in each of them.
+pub(crate) async fn outdate_upper(
+    session: &mut dyn Host,
+    view: TableId,
+    buckets: TimeRanges,
+) -> Result<BTreeMap<TableId, TimeRanges>> {
+    if buckets.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let (catalog, mut changed) = (session.catalog().await, BTreeMap::from([(view, buckets)]));
-    for upper in views_to_lock(&catalog, view).into_iter().skip(1) {
+    for upper in catalog.aggregates_from(view).into_iter().skip(1) {
         let upper = catalog.aggregate(upper)?;
         let times = catalog.aggregate(upper.source)?.bucket.starts_of(&changed[&upper.source]);
-        let spans = upper.bucket.spans_around(&times);
+        let spans = upper.bucket.spans_around(&times).without(&upper.closed_spans());
         let coverage = Coverage { stale: upper.coverage.stale.union(&spans), ..upper.coverage.clone() };
         session.change(CatalogChange::SetCoverage { view: upper.view, coverage }).await?;
         changed.insert(upper.view, spans);
     }
-    Ok(())
+    changed.remove(&view);
+    Ok(changed)
 }
 
 /// The view's query in some buckets, with the bucket as a further column.

@@ -3,7 +3,7 @@
 //! The nodes say which series have changed at which times since the refresh point. That is all that has changed only in a span
 //! whose partials were right at that point, so spans that were stale then are left to the ordinary refresh.
 
-use crate::{Context, Partials};
+use crate::{Host, Partials};
 use catalog::CatalogState;
 use definitions::continuous::{ContinuousDef, RANGES_MAX, range_of};
 use definitions::{ChunkDef, TableDef};
@@ -40,7 +40,7 @@ impl Partials {
     ///
     /// # Errors
     /// Of the definition's query, and of nodes.
-    pub async fn refresh_series(&mut self, session: &mut dyn Context, due: &TimeRanges) -> Result<()> {
+    pub async fn refresh_series(&mut self, session: &mut dyn Host, due: &TimeRanges) -> Result<()> {
         let mut left = due.without(&self.own).without(&self.coverage.former_rule);
         if !Bug::StaleSpansBySeries.is_on() {
             left = left.without(&self.aggregate.coverage.stale);
@@ -56,7 +56,7 @@ impl Partials {
             self.coverage.split = self.coverage.split.union(&spans.intersection(&late));
             let locate = Maintenance::Locate { live: spans.clone(), history: TimeRanges::default() };
             self.remove(session, Maintenance::Only(series.clone(), Box::new(locate))).await?;
-            let compute = Maintenance::Compute { times: spans, chunks: None, late };
+            let compute = Maintenance::Compute { times: spans.without(&self.coverage.history), chunks: None, late };
             self.add(session, Maintenance::Only(series, Box::new(compute))).await?;
         }
         self.coverage.stale = stale;
@@ -64,7 +64,7 @@ impl Partials {
     }
 
     /// Covers at least `spans`. `None` if the aggregate cannot be refreshed by series now.
-    async fn changes(&self, session: &mut dyn Context, spans: &TimeRanges) -> Result<Option<(SeriesKey, Changes)>> {
+    async fn changes(&self, session: &mut dyn Host, spans: &TimeRanges) -> Result<Option<(SeriesKey, Changes)>> {
         let (catalog, aggregate) = (session.catalog().await, &*self.aggregate);
         let after = aggregate.coverage.refreshed;
         let is_possible = !spans.is_empty()
@@ -84,7 +84,7 @@ impl Partials {
 
     /// The leader knows changes only by cell, and after a failover by chunk, which would give neighbouring buckets today's values.
     /// The nodes know better, so the spans in which they find no change cease to be stale.
-    pub(super) async fn narrow_stale(&mut self, session: &mut dyn Context, catalog: &CatalogState) -> Result<()> {
+    pub(crate) async fn narrow_stale(&mut self, session: &mut dyn Host, catalog: &CatalogState) -> Result<()> {
         let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
         let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
         let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(()) };
@@ -101,7 +101,7 @@ impl Partials {
 impl Changes {
     /// What has changed in these chunks of the hypertable since the aggregate's refresh point.
     async fn ask(
-        session: &mut dyn Context,
+        session: &mut dyn Host,
         aggregate: &ContinuousDef,
         table: &TableDef,
         chunks: &[Arc<ChunkDef>],

@@ -10,7 +10,7 @@ use tree::{Expr, ExprKind, Volatility};
 use types::PgType;
 
 #[derive(Default)]
-pub(super) struct Calls {
+pub struct Calls {
     /// The user's functions, aggregates and operators.
     pub routines: BTreeSet<u32>,
     /// One of those is not declared IMMUTABLE.
@@ -23,6 +23,9 @@ pub(super) struct Calls {
 
 impl Calls {
     /// Those of the whole query.
+    ///
+    /// # Errors
+    /// For a view whose stored text has not been bound.
     pub fn of(catalog: &CatalogState, view: &ViewDef) -> Result<Calls> {
         let routines = view.query.dependencies().routines.iter().copied().collect();
         Ok(Calls::among(catalog, view.query.bound()?.query.expressions(), routines))

@@ -1,10 +1,6 @@
 //! Gives a continuous aggregate finished rows for some of its buckets (`definitions::continuous::Imported`).
 
-use super::continuous::put;
-use super::partials_table::with_value_columns;
-use crate::context::ImportBuckets;
-use crate::errors::{not_allowed, wrong_state};
-use crate::{Context, Partials};
+use crate::{Host, Partials, finished, put, with_value_columns};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use binder::BoundQuery;
@@ -14,17 +10,36 @@ use definitions::continuous::{ContinuousDef, Coverage, Imported, times_of};
 use definitions::{ColumnDef, TableDef};
 use futures::StreamExt;
 use planner::Layout;
-use proto::{Error, Result, SqlState, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 use tree::{Builder, Column, FromItem, Reader, RelationName};
 use types::PgType;
 
+pub struct ImportBuckets {
+    pub view: TableId,
+    /// A table with the columns of the view. Its rows outside of `buckets` are ignored.
+    pub rows: TableId,
+    pub buckets: TimeRanges,
+    /// Whether some of the buckets may have been imported before.
+    pub replaces: bool,
+    /// Whether the chunks of these buckets were dropped, so that only a forced refresh may compute them again.
+    pub are_dropped: bool,
+    /// Whether raw rows have changed since the buckets were computed, so that the next refresh of finished rows replaces them.
+    pub are_outdated: bool,
+}
+
 /// # Errors
 /// `42804` for a table with other columns than the aggregate's, `55000` if history would be lost, `0A000` for an aggregate whose rows
 /// cannot be told by their buckets, and those of reading the table.
-pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) -> Result<()> {
+pub async fn import_buckets(session: &mut dyn Host, import: ImportBuckets) -> Result<()> {
     session.lock(&[(import.rows, Mode::AccessShare)]).await?;
-    let catalog = Partials::lock(session, &[import.view]).await?;
+    let views = finished::views_to_lock(&*session.catalog().await, import.view);
+    Partials::lock(session, &views).await?;
+    Box::pin(finished::begin_if_needed(session, import.view)).await?;
+    let catalog = session.catalog().await;
+    if !import.are_dropped {
+        catalog.check_version(proto::version::WIRE.current, "importing buckets whose rows are not dropped")?;
+    }
     let (Some(Relation::View(view)), Some(rows)) =
         (catalog.relation_by_id(import.view), catalog.table_by_id(import.rows))
     else {
@@ -34,8 +49,11 @@ pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) ->
     let layout = Layout::of_view(view.id, aggregate.source, &session.query_context().await?)?;
     let has_records = view.columns.iter().any(|column| *column.ty.innermost().0 == PgType::Record);
     let bucket_column = layout.shown_bucket.filter(|_| !has_records).ok_or_else(|| {
-        not_allowed(format!("cannot import buckets into continuous aggregate \"{}\"", view.name))
-            .hint("It must show its bucket, and have no windows, limits, gap filling or columns of type record.")
+        Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            format!("cannot import buckets into continuous aggregate \"{}\"", view.name),
+        )
+        .hint("It must show its bucket, and have no windows, limits, gap filling or columns of type record.")
     })?;
     let buckets = import.buckets.intersection(&aggregate.coverage.kept());
     check_columns(view, rows)?;
@@ -57,17 +75,37 @@ pub async fn import_buckets(session: &mut dyn Context, import: ImportBuckets) ->
     put(session, aggregate, table).await?;
 
     let mut partials = Partials::open(session, view.id).await?;
-    partials.clear(session, &buckets, &TimeRanges::default()).await?;
     partials.remove_rows(session, &buckets).await?;
-    partials.set_imported(partials.coverage.imported.buckets.union(&buckets))?;
-    partials.coverage.imported.bucket_column = bucket_column;
-    let (table, added) = (Arc::clone(&partials.table), Imported { buckets, bucket_column });
+    // Where the raw rows exist, finished rows need no protection, because only a change of those rows has them computed again.
+    let is_refresh = !import.are_dropped && partials.aggregate.finished.is_some();
+    if is_refresh {
+        partials.recompute(session, &buckets, &buckets).await?;
+        if import.are_outdated {
+            partials.coverage.stale = partials.coverage.stale.union(&buckets);
+        }
+    } else {
+        partials.clear(session, &buckets, &buckets).await?;
+        partials.set_imported(partials.coverage.imported.buckets.union(&buckets))?;
+        partials.coverage.imported.bucket_column = bucket_column;
+    }
+    if !is_refresh && catalog.keeps_history() {
+        partials.coverage.history = partials.coverage.history.union(&buckets);
+        if import.are_dropped {
+            partials.coverage.dropped = partials.coverage.dropped.union(&buckets);
+        }
+    }
+    let (table, added) = (Arc::clone(&partials.table), Imported { buckets: buckets.clone(), bucket_column });
     let batches = session
         .rows(Arc::new(all_rows(rows)))
         .await?
         .map(move |batch| stored(&within(&batch?, &added)?, bucket_column, &table));
     session.insert(&partials.table, batches.boxed()).await?;
-    partials.close(session).await
+    partials.close(session).await?;
+    if is_refresh {
+        finished::move_watermark(session, view.id).await?;
+        finished::outdate_upper(session, view.id, buckets).await?;
+    }
+    Ok(())
 }
 
 fn check_columns(view: &ViewDef, rows: &TableDef) -> Result<()> {
@@ -80,8 +118,12 @@ fn check_columns(view: &ViewDef, rows: &TableDef) -> Result<()> {
 }
 
 fn check_buckets(view: &ViewDef, coverage: &Coverage, buckets: &TimeRanges, replaces: bool) -> Result<()> {
-    let has = |what| wrong_state(format!("continuous aggregate \"{}\" already has {what} in this range", view.name));
-    if !buckets.intersection(&coverage.archived).is_empty() {
+    let has = |what| {
+        let text = format!("continuous aggregate \"{}\" already has {what} in this range", view.name);
+        Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+    };
+    let dropped = coverage.archived.union(&coverage.dropped).without(&coverage.imported.buckets);
+    if !buckets.intersection(&dropped).is_empty() {
         return Err(has("history of dropped chunks").hint("A forced refresh of the range removes that history."));
     }
     if !replaces && !buckets.intersection(&coverage.imported.buckets).is_empty() {
@@ -106,7 +148,7 @@ fn within(rows: &RecordBatch, added: &Imported) -> Result<RecordBatch> {
 }
 
 /// Rows that begin with the view's columns, as rows of the table of partials.
-pub(super) fn stored(rows: &RecordBatch, bucket_column: usize, table: &TableDef) -> Result<RecordBatch> {
+pub(crate) fn stored(rows: &RecordBatch, bucket_column: usize, table: &TableDef) -> Result<RecordBatch> {
     let columns = table.columns.iter().enumerate().map(|(at, column)| {
         let values: ArrayRef = match (at, Imported::position_of(column.id)) {
             (Layout::START, _) => Arc::clone(rows.column(bucket_column)),
