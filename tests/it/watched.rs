@@ -61,7 +61,7 @@ pub mod runtime {
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load" | "applications") => LONG_RUN_MAX,
                 Some("soak") if !name.contains("::small_") => LONG_RUN_MAX,
-                Some("differential" | "histories" | "positions")
+                Some("continuous" | "differential" | "histories" | "positions")
                     if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) =>
                 {
                     LONG_RUN_MAX

@@ -4,6 +4,7 @@
 pub mod finished;
 mod imported;
 mod laws;
+mod model;
 
 use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir, until_true};
 use crate::writing::locks::{begun, until_one_waits};
