@@ -1,5 +1,7 @@
-//! A random life of a hypertable with continuous aggregates: writes of every kind, refreshes of any window, retention, imports,
-//! rollbacks and deaths. A plain table, the *twin*, gets the same writes and only marks the rows that retention drops.
+//! Live aggregates with many kinds of calls and keys, through writes, refreshes, retention, imports, tiering, rollbacks and deaths.
+//! This tests their partials. What becomes history, and what the other aggregates keep, is the subject of `model`.
+//!
+//! A plain table, the *twin*, gets the same writes and only marks the rows that retention drops. No row is written to their periods.
 //! After every step:
 //!
 //! - A real-time view equals its definition over the twin, also one that is built on another. Where buckets were imported, it
@@ -7,7 +9,6 @@
 //! - A query of the hypertable, which aggregates may answer, equals the same over the twin's unmarked rows.
 //!
 //! At the end, after a refresh of everything, the partials alone give the same, and a second refresh finds nothing to do.
-//! A change of the joined table then changes no view, until that is a real-time one again.
 
 use crate::cluster::{Cluster, Session, Shape};
 use dice::Dice;
@@ -26,7 +27,7 @@ const BUCKETS: &[&str] = &[
     "time_bucket('10 days', time, origin => timestamptz '2024-01-03 01:00+00')",
     "time_bucket('12 hours', time, \"offset\" => interval '-20 minutes')",
 ];
-const KEYS: &[&str] = &["device", "device", "tag", "device % 2", "room"];
+const KEYS: &[&str] = &["device", "device", "tag", "device % 2"];
 const CONDITIONS: &[&str] = &["true", "true", "v > 20", "tag IS NOT NULL"];
 /// `f` holds quarters, so that its sums are exact.
 const CALLS: &[&str] = &[
@@ -86,9 +87,8 @@ impl Query {
     fn over(&self, table: &str) -> String {
         let Query { bucket, key, condition, calls } = self;
         let calls = calls.iter().enumerate().map(|(at, call)| format!(", {call} AS c{at}")).collect::<String>();
-        let join = if *key == "room" { "LEFT JOIN rooms USING (device)" } else { "" };
         format!(
-            "SELECT {bucket} AS bucket, {key} AS key, count(*) AS n{calls} FROM {table} {join} WHERE {condition} GROUP BY 1, 2"
+            "SELECT {bucket} AS bucket, {key} AS key, count(*) AS n{calls} FROM {table} WHERE {condition} GROUP BY 1, 2"
         )
     }
 }
@@ -123,7 +123,6 @@ impl Life {
                 dropped boolean DEFAULT false, UNIQUE (device, time, id));
              CREATE TABLE twin (LIKE raw INCLUDING ALL);
              CREATE TABLE imports (name text, low timestamptz, high timestamptz);
-             CREATE TABLE rooms AS SELECT n % 3 AS device, 'r' || n % 2 AS room FROM generate_series(1, 4) n;
              SELECT create_distributed_hypertable('raw', 'time', chunk_time_interval => interval '3 days', replication_factor => {});
              ALTER TABLE raw SET (timescaledb.compress)",
             1 + seed % 2
@@ -218,7 +217,10 @@ impl Life {
             0..3 => self.insert(length / 30, from, length).await,
             3 => self.on_both(&format!("DELETE FROM @ WHERE {rows}")).await,
             4 => self.on_both(&format!("UPDATE @ SET v = v + 7, tag = 'u', f = NULL WHERE {rows}")).await,
-            5 => self.on_both(&format!("UPDATE @ SET time = time - interval '31 hours' WHERE {rows}")).await,
+            5 => {
+                let rows = format!("{rows} AND time >= {}", at(self.dropped_until + 31 * 60));
+                self.on_both(&format!("UPDATE @ SET time = time - interval '31 hours' WHERE {rows}")).await
+            }
             6 => {
                 self.on_both(&format!(
                     "INSERT INTO @ SELECT * FROM @ WHERE {rows} ON CONFLICT (device, time, id) DO UPDATE SET v = 1"
@@ -276,7 +278,7 @@ impl Life {
     }
 
     async fn insert(&mut self, count: i64, from: i64, minutes: i64) {
-        let (first, start) = (self.rows_count + 1, at(from));
+        let (first, start) = (self.rows_count + 1, at(from.max(self.dropped_until)));
         self.rows_count += count;
         self.on_both(&format!(
             "INSERT INTO @ SELECT {start} + n * 7919 % {minutes} * interval '1 minute', n % 13 % 4, n, nullif(n * 31 % 101, 7), n * 17 % 97 / 4.0,
@@ -328,16 +330,8 @@ impl Life {
             self.session.take_notices();
             self.run(&refresh).await;
             assert!(self.session.take_notices().iter().any(|notice| notice.message().ends_with("already up-to-date")));
-            self.run(&format!("CREATE TABLE {name}_stored AS {over_twin}")).await;
-        }
-        self.run("UPDATE rooms SET room = 'moved' WHERE device = 1").await;
-        // Buckets without raw rows keep their finished rows.
-        let recent = format!("WHERE bucket >= {}", at(self.dropped_until));
-        for (name, over_twin) in &self.views {
-            self.same(&format!("TABLE {name}"), &format!("TABLE {name}_stored")).await;
             self.run(&format!("ALTER MATERIALIZED VIEW {name} SET (timescaledb.materialized_only = false)")).await;
-            self.same(&format!("SELECT * FROM {name} {recent}"), &format!("SELECT * FROM ({over_twin}) v {recent}"))
-                .await;
+            self.same(&format!("TABLE {name}"), over_twin).await;
         }
     }
 

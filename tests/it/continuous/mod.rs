@@ -1,5 +1,5 @@
 //! Continuous aggregates: what is read, and what holds while others write, refresh and die. Their statements one by one are in
-//! `tests/slt/management/ts_continuous.slt`; `laws` tries random lives.
+//! `tests/slt/management/ts_continuous.slt`; `model` compares random histories with a model, and `laws` tries the partials of many calls.
 
 pub mod finished;
 mod imported;
@@ -109,7 +109,7 @@ async fn open_transactions_are_not_overlooked() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn late_rows_and_retention_do_not_fail_each_other() {
     let (cluster, session) = filled(Shape::Embedded).await;
-    let (written, drops) = (Cell::new(0), Cell::new(0));
+    let (written, drops) = (Cell::new(0_i64), Cell::new(0));
     let writers = futures::future::join_all((0..3).map(async |device| {
         let writer = cluster.connect().await;
         while drops.get() < 5 {
@@ -117,14 +117,24 @@ async fn late_rows_and_retention_do_not_fail_each_other() {
             written.set(written.get() + 1);
         }
     }));
+    let late_count = async || session.number("SELECT sum(n)::bigint - 14400 FROM hourly").await;
     let retention = async {
+        let drop_old = "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')";
+        until_true("some late rows", async || written.get() >= 3).await;
+        let before_drop = written.get();
+        session.run(drop_old).await;
+        let counted = late_count().await;
+        assert!(counted >= before_drop, "{counted} of {before_drop} rows were counted");
         while drops.get() < 5 {
-            let dropped = session.lines("SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')").await;
+            let dropped = session.lines(drop_old).await;
             drops.set(drops.get() + usize::from(!dropped.is_empty()));
         }
+        counted
     };
-    tokio::join!(writers, retention);
-    assert_eq!(session.value("SELECT sum(n) - 14400 FROM hourly").await, written.get().to_string());
+    let (_, counted) = tokio::join!(writers, retention);
+    // The first drop has made their period history.
+    assert_eq!(late_count().await, counted);
+    assert!(counted < written.get());
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -144,24 +154,24 @@ async fn the_first_late_row_and_retention_do_not_fail_each_other() {
     assert_eq!(outcome, "");
     assert_eq!(writer.value("SELECT sum(n) FROM hourly").await, "14402");
 
-    // In a transaction block, a late row waits for the commit.
+    // In a transaction block, a late row waits for the commit. Its period is history by then.
     session.run("BEGIN; SELECT drop_chunks('raw', older_than => timestamptz '2024-03-01')").await;
     let late = begun(writer, "INSERT INTO raw VALUES ('2024-01-09', 1, 1)");
     until_one_waits(&other).await;
     session.run("COMMIT").await;
     assert_eq!(late.await.unwrap().1, "");
-    assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14403");
+    assert_eq!(session.value("SELECT sum(n), (SELECT count(*) FROM raw) FROM hourly").await, "14402|1");
 }
 
-/// Writers count their rows in a plain table, in the same transaction.
+/// Writers count their rows in a plain table, in the same transaction. Those of device 9 only give retention something to drop.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it waits for many restarts or elections"]
 async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     const READS_PER_LIFE: usize = 25;
     let (mut cluster, session) = filled(Shape::Processes).await;
     session.run("CREATE TABLE written AS SELECT 14400 AS n; CREATE MATERIALIZED VIEW plain AS SELECT 0 AS n").await;
-    let write = "BEGIN; INSERT INTO raw SELECT timestamptz '2024-01-01' + random() ^ 0.25 * interval '10 days', n, 1 FROM generate_series(0, 2) n;
-                 INSERT INTO written VALUES (3); COMMIT";
+    let write = "BEGIN; INSERT INTO raw SELECT timestamptz '2024-01-04' + random() ^ 0.25 * interval '7 days', n, 1 FROM generate_series(0, 2) n;
+                 INSERT INTO raw VALUES ('2024-01-02', 9, 1); INSERT INTO written VALUES (3); COMMIT";
     let retention = "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')";
     let statements =
         [write, write, REFRESH, REFRESH, retention, "REFRESH MATERIALIZED VIEW plain"].map(|sql| (sql, Cell::new(0)));
@@ -179,8 +189,7 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
             let session = cluster.connect_after_recovery().await;
             let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
             for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
-                let difference =
-                    "SELECT sum(n) - (SELECT sum(n) FROM written), (SELECT count(*) FROM plain) FROM hourly";
+                let difference = "SELECT sum(n) - (SELECT sum(n) FROM written), (SELECT count(*) FROM plain) FROM hourly WHERE device < 9";
                 assert_eq!(session.value(difference).await, "0|1");
             }
             if let Some(victim) = victim {
@@ -196,13 +205,14 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
 async fn a_backup_has_history_and_what_was_not_refreshed() {
     let ((source, session), dir) = (filled(Shape::Embedded).await, scratch_dir());
     session.run("SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')").await;
+    // The first row is for a period that is history, and does not count.
     session.run("INSERT INTO raw VALUES ('2024-01-02', 1, 1), ('2024-01-09', 1, 1)").await;
     let (place, restored) = (dir.path().to_str().unwrap(), Cluster::start(Shape::Embedded).await);
     crate::backups::backup::run(&source, &[], &["backup", place]).unwrap();
     crate::backups::backup::run(&restored, &[], &["restore", place]).unwrap();
     let session = restored.connect().await;
     for _ in 0..2 {
-        assert_eq!(session.value("SELECT sum(n), (SELECT count(*) FROM raw) FROM hourly").await, "14402|10082");
+        assert_eq!(session.value("SELECT sum(n), (SELECT count(*) FROM raw) FROM hourly").await, "14401|10082");
         session.run(REFRESH).await;
     }
 }

@@ -1,6 +1,7 @@
 //! Clients write, refresh, drop and restore chunks, and read at once. A real-time view equals its definition at every snapshot:
 //!
-//! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written. It is refreshed by series;
+//! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written. It is refreshed by series.
+//!   Late rows for the days that are dropped count only if their period is not history just then, so they must count at most once;
 //! - `hasty_daily` over `hasty` itself, whose commits are acknowledged before they are durable, and of which a crash takes some back.
 
 use super::client::{Client, Fate};
@@ -13,16 +14,20 @@ const CLIENTS: usize = 5;
 const HOURS: u64 = 8 * 24;
 /// Chunks before it are dropped again and again; rows behind it are changed.
 const KEPT_FROM: u64 = 4 * 24;
+/// The device of the late rows before `KEPT_FROM`. The other devices have rows there from the start.
+const LATE_DEVICE: u64 = 9;
 
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 10] = [
     "CREATE TABLE raw (time timestamptz NOT NULL, device integer, id bigint, v bigint)",
     "CREATE TABLE hasty (LIKE raw)",
     "SELECT create_distributed_hypertable('raw', 'time', 'device', 2, chunk_time_interval => interval '2 days', replication_factor => 2)",
     "SELECT create_distributed_hypertable('hasty', 'time', chunk_time_interval => interval '2 days', replication_factor => 1)",
     "SELECT seriatim.set_default_replication_factor(2)",
     "CREATE TABLE twin (LIKE raw)",
+    "INSERT INTO twin SELECT timestamptz '2024-01-01 00:30+00' + n * interval '5 hours', n % 4, -n, n FROM generate_series(1, 19) n",
+    "INSERT INTO raw TABLE twin",
     "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
-        SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM raw GROUP BY 1, device",
+        SELECT time_bucket('1 day', time) AS day, device, count(*) AS n, sum(v) AS total FROM raw GROUP BY 1, 2",
     "CREATE MATERIALIZED VIEW hasty_daily WITH (timescaledb.continuous) AS
         SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM hasty GROUP BY 1",
 ];
@@ -37,7 +42,9 @@ fn on_both(statement: &str) -> String {
 
 fn insert(client: &Client, hours: std::ops::Range<u64>) -> String {
     let roll = |numbers| client.dice.between(numbers);
-    format!("INSERT INTO @ VALUES ({}, {}, {}, {})", at(roll(hours)), roll(0..4), roll(0..1_000_000), roll(1..1000))
+    let hour = roll(hours);
+    let device = if hour < KEPT_FROM { LATE_DEVICE } else { roll(0..4) };
+    format!("INSERT INTO @ VALUES ({}, {device}, {}, {})", at(hour), roll(0..1_000_000), roll(1..1000))
 }
 
 fn in_haste(client: &Client, hour: u64) -> String {
@@ -49,17 +56,24 @@ fn in_haste(client: &Client, hour: u64) -> String {
 async fn compare(client: &mut Client, view: &str, table: &str, before: &str) -> Result<(), Fate> {
     let crashes = client.world.crashes.load(Ordering::SeqCst);
     let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL seriatim.use_continuous_aggregates = off";
+    let exact = if table == "twin" { format!("WHERE device <> {LATE_DEVICE}") } else { String::new() };
     let found = client
-        .ask(&format!("{begin}; {before}; SELECT day, sum(n), sum(total) FROM {view} GROUP BY 1 ORDER BY 1"))
+        .ask(&format!("{begin}; {before}; SELECT day, sum(n), sum(total) FROM {view} {exact} GROUP BY 1 ORDER BY 1"))
         .await?;
+    if table == "twin" {
+        let written = "SELECT count(*) FROM twin WHERE twin.device = daily.device AND time_bucket('1 day', time) = day";
+        let surplus = client.ask(&format!("SELECT * FROM daily WHERE n > ({written})")).await?;
+        assert!(surplus.is_empty(), "rows count twice in {surplus:?}");
+    }
     // This one is widened.
     let newest = client
         .ask(&format!(
-            "SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1 DESC LIMIT 2"
+            "SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} {exact} GROUP BY 1 ORDER BY 1 DESC LIMIT 2"
         ))
         .await?;
-    let expected =
-        format!("SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1; ROLLBACK");
+    let expected = format!(
+        "SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} {exact} GROUP BY 1 ORDER BY 1; ROLLBACK"
+    );
     let expected = client.ask(&expected).await?;
     // Rows of `hasty` may have gone in between.
     if table == "twin" || crashes == client.world.crashes.load(Ordering::SeqCst) {
