@@ -208,7 +208,7 @@ impl Parser<'_> {
 
     fn security_label(&mut self) -> Result<DdlStmt> {
         let provider = self.after("FOR", Self::name)?;
-        if !self.eat("ON VIEW") {
+        if !self.eat("ON VIEW") && !self.eat("ON SCHEMA") {
             self.require("ON TABLE")?;
         }
         Ok(DdlStmt::SecLabel { provider, relation: self.object_name()?, label: self.expect("IS", Self::string)? })
