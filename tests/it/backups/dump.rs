@@ -136,7 +136,7 @@ async fn a_dump_brings_everything_back() {
 }
 
 /// What a program of PostgreSQL printed. It must succeed.
-async fn program(cluster: &Cluster, name: &str, arguments: &[&str]) -> String {
+pub async fn program(cluster: &Cluster, name: &str, arguments: &[&str]) -> String {
     let mut command = Command::new(name);
     command.args(["-h", "127.0.0.1", "-p", &cluster.sql_addr().port().to_string(), "-U", "postgres"]).args(arguments);
     command.env("PGTZ", "UTC").env("LC_ALL", "C.UTF-8").env_remove("PGPASSWORD");
@@ -225,7 +225,7 @@ async fn a_dump_keeps_the_computed_keys_of_hypertables() {
     assert_eq!(copy.lines("SELECT count FROM daily").await, ["1"]);
 }
 
-/// Needs no program of PostgreSQL: these are the statements of a dump, in its order.
+/// Needs no program of PostgreSQL: these are the statements of a dump of release 0.5, in its order.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn an_aggregate_is_restored_before_the_table_that_its_function_reads() {
     let cluster = Cluster::start(Shape::Embedded).await;
@@ -247,7 +247,6 @@ async fn an_aggregate_is_restored_before_the_table_that_its_function_reads() {
     session.run("CALL refresh_continuous_aggregate('bill', NULL, NULL)").await;
     session.run("UPDATE tariff SET price = 5").await;
     assert_eq!(session.value("SELECT cost FROM bill").await, "60");
-    assert!(session.value("SELECT label FROM pg_seclabels WHERE objname = 'bill'").await.contains("has_values"));
 }
 
 /// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.

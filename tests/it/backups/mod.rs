@@ -4,6 +4,7 @@ pub mod backup;
 pub mod backup_policies;
 pub mod changes_since;
 pub mod dump;
+mod dump_history;
 pub mod holds;
 pub mod partial_restore;
 mod placement;

@@ -11,6 +11,7 @@
 //! | `DELETE` and `TRUNCATE` of the hypertable | `removal` |
 //! | `DELETE` and `TRUNCATE` of the aggregate | [`erase`] |
 //! | `import_buckets` | `imported` |
+//! | `pg_dump`, and the load of its output | [`dump`] |
 //!
 //! They all write through [`Partials`]. [`finished`] stores the rows of aggregates that keep their refreshes, `calls` tells which
 //! those are, and `policies` tells which buckets the scheduler refreshes. The session is seen only as a [`Host`].
@@ -21,6 +22,7 @@
 //! - Writers wait only while chunks are dropped, or if they delete rows whose buckets become history.
 
 mod calls;
+pub mod dump;
 pub mod erase;
 pub mod finished;
 mod host;

@@ -8,6 +8,7 @@ use catalog::CatalogState;
 use definitions::continuous::{ContinuousDef, RANGES_MAX, range_of};
 use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
+use gateway::Cluster;
 use planner::{Maintenance, Series, SeriesKey};
 use proto::failpoint::Bug;
 use proto::statistics::{ChangedSeries, ChangesRequest, ScalarKind};
@@ -79,29 +80,42 @@ impl Partials {
         let Some(key) = SeriesKey::of(aggregate, table, &session.query_context().await?)? else { return Ok(None) };
         let mut chunks = self.changed.clone();
         chunks.retain(|chunk| !aggregate.spans_of(&chunk.time.into()).intersection(spans).is_empty());
-        Ok(Some((key, Changes::ask(session, aggregate, table, &chunks, key.column).await?)))
+        let cluster = Arc::clone(session.cluster());
+        Ok(Some((key, Changes::ask(&cluster, aggregate, table, &chunks, key.column).await?)))
     }
 
     /// The leader knows changes only by cell, and after a failover by chunk, which would give neighbouring buckets today's values.
     /// The nodes know better, so the spans in which they find no change cease to be stale.
     pub(crate) async fn narrow_stale(&mut self, session: &mut dyn Host, catalog: &CatalogState) -> Result<()> {
         let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
-        let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
-        let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(()) };
-        let changes = Changes::ask(session, aggregate, table, &self.changed, (time, ScalarKind::Int)).await?;
-        let times: TimeRanges =
-            changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied()).collect();
-        let doubtful = aggregate.spans_of(&times).union(&aggregate.coverage.stale).union(&self.own);
+        let cluster = Arc::clone(session.cluster());
+        let Some(spans) = changed_spans(&cluster, catalog, aggregate, &self.changed).await? else { return Ok(()) };
+        let doubtful = spans.union(&aggregate.coverage.stale).union(&self.own);
         let stale = coverage.stale.intersection(&doubtful.union(&coverage.former_rule).coarsened(RANGES_MAX));
         self.coverage.stale = stale;
         Ok(())
     }
 }
 
+/// The spans in which the nodes find a change of these chunks since the refresh point. `None` if the aggregate keeps no such point.
+pub(crate) async fn changed_spans(
+    cluster: &Cluster,
+    catalog: &CatalogState,
+    aggregate: &ContinuousDef,
+    chunks: &[Arc<ChunkDef>],
+) -> Result<Option<TimeRanges>> {
+    let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
+    let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(None) };
+    let changes = Changes::ask(cluster, aggregate, table, chunks, (time, ScalarKind::Int)).await?;
+    let times: TimeRanges =
+        changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied()).collect();
+    Ok(Some(aggregate.spans_of(&times)))
+}
+
 impl Changes {
     /// What has changed in these chunks of the hypertable since the aggregate's refresh point.
     async fn ask(
-        session: &mut dyn Host,
+        cluster: &Cluster,
         aggregate: &ContinuousDef,
         table: &TableDef,
         chunks: &[Arc<ChunkDef>],
@@ -111,7 +125,7 @@ impl Changes {
         for chunks in chunks.chunks(CALLS_AT_ONCE) {
             let mut calls = Vec::new();
             for chunk in chunks {
-                let link = session.cluster().nodes().link(&chunk.preferred().node)?;
+                let link = cluster.nodes().link(&chunk.preferred().node)?;
                 let request = ChangesRequest { chunk: chunk.preferred().id, series, after };
                 calls.push(async move { link.changed_series(request).await });
             }

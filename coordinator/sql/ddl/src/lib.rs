@@ -12,8 +12,8 @@
 //!    `validation`, `rewrite`, [`tablespace`], and the options of a `hypertable`. [`KeyValues`] computes the keys of rows.
 //! 2. The parts of tables: `constraint`, `sequence`, `column` and `partition`, and the `removal` of what depends on an object.
 //! 3. Objects: `table`, `view`, `routine`, `user_types`, `access`, `publication`, and `database` with its schemas and `database_options`.
-//! 4. Statements about objects of many kinds: `alter`, `comment`, `label`, `maintenance` and `ownership`. `former` brings the
-//!    definitions of earlier releases up to date.
+//! 4. Statements about objects of many kinds: `alter`, `comment`, `label` with its `dumped_jobs`, `maintenance` and `ownership`.
+//!    `former` brings the definitions of earlier releases up to date.
 //!
 //! Invariants
 //! - DDL only adds changes to the transaction, so ROLLBACK undoes it.
@@ -31,6 +31,7 @@ mod context;
 mod database;
 mod database_options;
 mod definition;
+mod dumped_jobs;
 pub mod errors;
 mod former;
 mod hypertable;
@@ -67,6 +68,7 @@ pub use constraint::index::name_default_indexes;
 pub use constraint::key_rebuild::reindex;
 pub use context::{Context, Server, UndoDrops, Upkeep};
 pub use database::schema_and_owner;
+pub use dumped_jobs::check_interval;
 pub use errors::{no_relation, not_changeable, unchangeable_chunk};
 pub use former::{former_keys, upgrade};
 pub use hypertable::compression::CompressionOptions;

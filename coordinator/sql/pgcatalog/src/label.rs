@@ -29,12 +29,34 @@ pub struct CompressionLabel {
 #[derive(Serialize, Deserialize)]
 pub struct AggregateLabel {
     pub materialized_only: bool,
-    /// It has finished rows, which the dump lacks.
+    /// Whether compression is on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compress: bool,
+    /// The width of the chunks of its partials, in the units of [`HypertableLabel::interval`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<i64>,
+    /// It had finished rows, which the dump of an earlier release lacks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_values: bool,
     /// Only the dumps of earlier releases have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: Option<definitions::DateParsingContext>,
+}
+
+/// Has a continuous aggregate take over the rows of its dump table (`crate::dump`).
+#[derive(Serialize, Deserialize)]
+pub struct RowsLabel {
+    /// The name of that table.
+    pub rows_in: String,
+}
+
+/// The policies of a hypertable or a continuous aggregate, or the other jobs of a schema. Each is [`crate::dump::portable`].
+#[derive(Serialize, Deserialize)]
+pub struct JobsLabel {
+    pub jobs: Vec<catalog::Job>,
+    /// The schema and the name of the function by which the policies of a hypertable tell the time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub integer_now: Option<(String, String)>,
 }
 
 impl HypertableLabel {

@@ -7,8 +7,9 @@
 //!    it. The statement's [`Catalogs`] has `relations` make their rows from a [`SystemCatalog`], and `arrow` turns these into a batch.
 //! 3. The plan calls `format_type` and the like on the coordinator, where `functions` answers them.
 //!
-//! `deparse` prints stored definitions, `label` describes hypertables to `pg_dump`, and `members` lists what extensions bring. Two
-//! views of `rules` are queries, which the engine binds. The crate runs no queries, reads no SQL and knows no session.
+//! `deparse` prints stored definitions, and `members` lists what extensions bring. `label` and `dump` have what `pg_dump` needs to
+//! carry hypertables, aggregates and jobs. Two views of `rules` are queries, which the engine binds.
+//! The crate runs no queries, reads no SQL and knows no session.
 //!
 //! Invariants
 //! - All rows of a relation are made at most once for each statement, and only if something reads them.
@@ -19,6 +20,7 @@ pub mod acl;
 mod arrow;
 mod catalogs;
 pub mod deparse;
+pub mod dump;
 pub mod extensions;
 mod functions;
 mod label;
@@ -42,7 +44,7 @@ pub use arrow::{column, values};
 pub use catalogs::Catalogs;
 pub use extensions::extension_comment;
 pub use functions::{answers, call, call_rows};
-pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
+pub use label::{AggregateLabel, CompressionLabel, HypertableLabel, JobsLabel, RowsLabel};
 pub use oids::{chunk as chunk_oid, dimension as dimension_id};
 pub use registry::{Activity, ActivityDetails};
 pub use relations::{constraint_oid, sequence_rows};

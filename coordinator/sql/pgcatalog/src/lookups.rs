@@ -104,7 +104,10 @@ pub(crate) fn is_never_null(def: &RelationDef, column: usize) -> bool {
 
 /// The objects of which the rows with this key are made.
 pub(crate) fn by_key(catalog: &dyn SystemCatalog, def: &RelationDef, key: &Key) -> Selection {
-    if effort_of_key(def, key).is_none() {
+    // The names of dump tables are in no index.
+    let has_names = || key.iter().any(|(_, allowed)| !matches!(allowed, Allowed::Numbers(_)));
+    if effort_of_key(def, key).is_none() || (def.name == "pg_class" && has_names() && crate::dump::is_dumping(catalog))
+    {
         return Selection::ALL;
     }
     select(catalog, key.iter().map(|(column, allowed)| (MEANINGS[&def.oid][column].meaning, allowed)))

@@ -25,6 +25,11 @@ impl Variables {
         }
     }
 
+    /// Whether the session has the settings with which the output of every `pg_dump` begins.
+    pub fn is_loading_dump(&self) -> bool {
+        !self.is_on("check_function_bodies") && self.search_path(self.current_user()).is_empty()
+    }
+
     /// Whether `pg_constraint` has a row for each `NOT NULL`.
     pub fn lists_not_null_constraints(&self) -> bool {
         self.raw(POSTGRES_VERSION) == "18"

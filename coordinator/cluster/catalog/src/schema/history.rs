@@ -98,7 +98,7 @@ impl CatalogState {
     ///
     /// That release counted late rows of dropped periods. So a period goes on counting if it has chunks again or is stale, and so
     /// does the end of the newest span, which may not have had rows yet.
-    pub(crate) fn coverage_with_periods(&self, aggregate: &ContinuousDef) -> Coverage {
+    pub fn coverage_with_periods(&self, aggregate: &ContinuousDef) -> Coverage {
         let coverage = &aggregate.coverage;
         if !coverage.dropped.is_empty() || !coverage.history.is_empty() {
             return coverage.clone();

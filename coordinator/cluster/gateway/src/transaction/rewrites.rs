@@ -9,7 +9,7 @@ use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
 use definitions::continuous::RANGES_MAX;
-use proto::{ChunkId, Lsn, Result, SubTxn, TableId};
+use proto::{ChunkId, Lsn, Result, SubTxn, TableId, TimeRanges};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each rewrite and write comes with the first sub-transaction that has made it.
@@ -24,6 +24,8 @@ pub(crate) struct Rewrites {
     rewritten: BTreeMap<TableId, SubTxn>,
     /// The views of the aggregates whose refresh point the commit becomes.
     renewed: BTreeMap<TableId, SubTxn>,
+    /// Those of them that a dump has loaded, each with the number of changes of the catalog up to then.
+    loaded: BTreeMap<TableId, (SubTxn, usize)>,
     writes: BTreeMap<Write, SubTxn>,
     pub(super) actions: Actions,
 }
@@ -35,6 +37,7 @@ impl Rewrites {
         self.filling = None;
         self.rewritten.retain(|_, first| *first < sub);
         self.renewed.retain(|_, first| *first < sub);
+        self.loaded.retain(|_, (first, _)| *first < sub);
         self.writes.retain(|_, first| *first < sub);
         self.actions.rollback_to(sub);
     }
@@ -98,14 +101,26 @@ impl Transaction {
         self.rewrites.renewed.entry(view).or_insert(self.staging.sub());
     }
 
+    /// As `renew_refresh_point`, for an aggregate whose rows come from the same dump as those of its hypertable. What the transaction
+    /// has written so far is no change either, unless it writes to the hypertable again.
+    pub fn renew_after_load(&mut self, view: TableId) {
+        self.renew_refresh_point(view);
+        self.rewrites.loaded.insert(view, (self.staging.sub(), self.changes.len()));
+    }
+
     /// # Errors
     /// 0A000 if a subscriber could not follow the commit.
     pub(super) fn mark_rewrites(&mut self) -> Result<()> {
-        let Rewrites { rewritten, renewed, writes, actions, .. } = std::mem::take(&mut self.rewrites);
+        let Rewrites { rewritten, renewed, loaded, writes, actions, .. } = std::mem::take(&mut self.rewrites);
         self.mark_actions(&actions, &writes)?;
         for view in renewed.into_keys() {
             let Some(aggregate) = self.view.aggregates().get(&view) else { continue };
-            let stale = aggregate.spans_of(&self.change_view().own_times(&self.view, aggregate)).coarsened(RANGES_MAX);
+            let is_changed = loaded.get(&view).is_none_or(|(_, count)| {
+                writes.keys().any(|write| write.table == aggregate.hypertable && write.changes_count >= *count)
+            });
+            let own =
+                if is_changed { self.change_view().own_times(&self.view, aggregate) } else { TimeRanges::default() };
+            let stale = aggregate.spans_of(&own).coarsened(RANGES_MAX);
             self.change(CatalogChange::RenewRefreshPoint { view, stale })?;
         }
         if rewritten.is_empty() && !self.changes.iter().any(CatalogChange::may_alter_published) {

@@ -60,10 +60,15 @@ pub async fn relation(
     }
     let Some(relation) = session.find(&catalog, name) else {
         let message = format!("{} \"{}\" does not exist", kind.name(), name.1);
+        let if_exists = if_exists || pgcatalog::dump::is_only_in_dumps(&name.1);
         return session.skip_missing(&catalog, name, if_exists, Error::new(SqlState::UNDEFINED_TABLE, message));
     };
     let (id, found) = (relation.id(), Kind::of(&catalog, relation));
-    if kind == Kind::View && catalog.aggregates().contains_key(&id) {
+    let is_aggregate = catalog.aggregates().contains_key(&id);
+    // `pg_dump --clean` knows an aggregate only as a view.
+    let is_dumped = kind == Kind::View && is_aggregate && session.caller().variables.is_loading_dump();
+    let kind = if is_dumped { Kind::MaterializedView } else { kind };
+    if kind == Kind::View && is_aggregate {
         return Err(not_allowed("cannot drop continuous aggregate using DROP VIEW")
             .hint("Use DROP MATERIALIZED VIEW to drop a continuous aggregate."));
     }

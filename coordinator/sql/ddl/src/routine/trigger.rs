@@ -10,6 +10,7 @@ use crate::names::checked_name;
 use binder::Definition;
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use definitions::{Firing, TableDef, TriggerDef, TriggerTiming};
+use pgcatalog::dump::is_only_in_dumps;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::ast::{
@@ -263,6 +264,9 @@ async fn switch_foreign_keys(session: &mut dyn Context, table: &TableDef, disabl
 
 pub async fn drop(session: &mut dyn Context, name: String, of: &QualifiedName, if_exists: bool) -> Result<()> {
     session.check_writable("DROP TRIGGER")?;
+    if is_only_in_dumps(&name) && session.caller().variables.is_loading_dump() {
+        return Ok(());
+    }
     let Some(table) = owned_relation(session, of, if_exists).await? else { return Ok(()) };
     match table.triggers.iter().any(|trigger| trigger.name == name) {
         true => session.change(CatalogChange::DropTrigger { table: table.id, trigger: name }).await?,

@@ -18,7 +18,7 @@ use definitions::{ColumnDef, TableDef};
 use futures::TryStreamExt;
 use pgcatalog::AggregateLabel;
 use planner::{Layout, Maintenance};
-use proto::{CommitSeq, Error, Result, SqlState, TableId, TimeRanges};
+use proto::{CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
 use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{DefElem, ViewStmt};
@@ -42,6 +42,8 @@ pub struct Options {
     pub continuous: Option<bool>,
     pub materialized_only: Option<bool>,
     compress: Option<bool>,
+    /// The chunk interval that a dump gives.
+    slicing: Option<TimeSlicing>,
     /// For `chunk_interval`, whose meaning depends on the type of the bucket.
     given: TimescaleOptions,
 }
@@ -60,6 +62,7 @@ impl Options {
             continuous: given.flag(OptionKey::Continuous)?,
             materialized_only: given.flag(OptionKey::MaterializedOnly)?,
             compress: given.flag(OptionKey::Columnstore)?.or(has_order.then_some(true)),
+            slicing: None,
             given,
         })
     }
@@ -67,7 +70,7 @@ impl Options {
     /// Sets what they say of the table of partials.
     fn apply(&self, table: &mut TableDef, layout: &Layout) -> Result<()> {
         set_compression(table, layout, self.compress);
-        if let Some(slicing) = self.given.slicing(&layout.columns[Layout::START].1)? {
+        if let Some(slicing) = self.given.slicing(&layout.columns[Layout::START].1)?.or(self.slicing) {
             table.hypertable.iter_mut().for_each(|own| own.slicing = slicing);
         }
         Ok(())
@@ -123,8 +126,7 @@ fn query_of(catalog: &CatalogState, view: TableId) -> Option<&ViewQuery> {
 
 /// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
 pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel) -> Result<()> {
-    let AggregateLabel { materialized_only, has_values, reading } = label;
-    session.check_writable("SECURITY LABEL")?;
+    let AggregateLabel { materialized_only, compress, interval, has_values, reading } = label;
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))?;
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
@@ -143,7 +145,10 @@ pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel
             .hint("Use seriatim backup, or copy its rows and call import_buckets.");
         session.notice(notice);
     }
-    make(session, found.id(), &Options { materialized_only: Some(materialized_only), ..Options::default() }, None).await
+    let (materialized_only, compress) = (Some(materialized_only), Some(compress));
+    let options =
+        Options { materialized_only, compress, slicing: interval.and_then(TimeSlicing::new), ..Options::default() };
+    make(session, found.id(), &options, None).await
 }
 
 fn has_times(view: &ViewDef) -> Result<bool> {

@@ -1,10 +1,11 @@
 //! `add_backup_policy`, and the configuration of its job.
 
-use super::policies::{add_job, check_interval, new_job, time_zone};
+use super::policies::{add_job, new_job, time_zone};
 use crate::arguments::Arguments;
 use crate::host::Host;
 use crate::value::{instant, span};
 use catalog::{Action, BackupPolicy, Job, Span};
+use ddl::check_interval;
 use ddl::errors::invalid_value;
 use pgcatalog::Row;
 use proto::Result;

@@ -1,14 +1,14 @@
 //! `add_job`, `alter_job`, `pause_job`, `delete_job`, `run_job`.
 
-use super::policies::{self, add_job, check_interval, new_job, time_zone};
+use super::policies::{self, add_job, new_job, time_zone};
 use super::{backups, rules};
 use crate::arguments::{Arguments, void};
 use crate::host::{Host, wait};
 use crate::value::{instant, interval, span};
 use catalog::{Action, Age, CHUNKS_MAX_OPTION, Call, CatalogChange, Job, Span};
 use continuous::Commits;
-use ddl::Upkeep;
 use ddl::errors::{invalid_value, no_privilege, undefined_object};
+use ddl::{Upkeep, check_interval};
 use definitions::TableDef;
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};

@@ -7,7 +7,7 @@ use crate::host::{Host, wait};
 use crate::value::{instant, span};
 use catalog::{Action, Age, CatalogChange, Job, Span, Tag};
 use ddl::errors::{duplicate_object, invalid_value, not_allowed, undefined_object};
-use ddl::skip_or;
+use ddl::{check_interval, skip_or};
 use definitions::{Hypertable, TableDef};
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TableId};
@@ -284,19 +284,6 @@ fn default_interval(kind: Kind, table: &TableDef, hypertable: &Hypertable) -> Sp
         Kind::Compression => Span::of_micros(hypertable.slicing.width().min(US_PER_DAY) / 2),
         Kind::Tiering => Span::of_micros(60 * MINUTE_US),
     }
-}
-
-/// # Errors
-/// `22023` for an interval that is not positive, `0A000` for months and days together.
-pub(crate) fn check_interval(interval: Span) -> Result<()> {
-    if interval.length_us() <= 0 {
-        return Err(invalid_value("schedule interval must be positive"));
-    }
-    if interval.months != 0 && (interval.days != 0 || interval.micros != 0) {
-        return Err(not_allowed("month intervals cannot have day or time component")
-            .hint("Use either whole months, or days and smaller units."));
-    }
-    Ok(())
 }
 
 /// # Errors

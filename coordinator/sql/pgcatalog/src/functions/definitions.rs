@@ -1,12 +1,13 @@
 //! Definitions as SQL: `pg_get_indexdef`, `pg_get_viewdef` and their kin.
 
 use super::Eval;
+use crate::dump::{self, Step};
 use crate::relations::{Index, Parameter, constraint_definition, indexes, parameters, view_definition};
 use crate::schema::column_of;
 use crate::{Catalogs, ListedFunction, Value, lookups, oids, quote_ident};
 use catalog::FunctionDef;
 use definitions::{ColumnDef, IndexItem, TableDef, TriggerTiming};
-use proto::Result;
+use proto::{Result, TableId};
 use std::sync::Arc;
 use types::PgType;
 
@@ -33,7 +34,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_get_triggerdef", |catalogs, args| {
         let pretty = args.get(1).is_some_and(Value::is_true);
-        Ok(Value::opt_text(own_trigger(catalogs, &args[0], pretty)))
+        Ok(Value::opt_text(own_trigger(catalogs, &args[0], pretty).or_else(|| dump_step(catalogs, &args[0]))))
     }),
     ("pg_get_function_result", |catalogs, args| {
         if let Some(own) = own(catalogs, &args[0]) {
@@ -153,6 +154,14 @@ fn listed(catalogs: &Catalogs, oid: &Value) -> Option<ListedFunction> {
 
 fn own(catalogs: &Catalogs, oid: &Value) -> Option<Arc<FunctionDef>> {
     lookups::routine(catalogs.system(), u32::try_from(oid.as_int()?).ok()?)
+}
+
+fn dump_step(catalogs: &Catalogs, oid: &Value) -> Option<String> {
+    let (state, oid) = (catalogs.system().state()?, u32::try_from(oid.as_int()?).ok()?);
+    let id = TableId(*oids::stored(oid).first().filter(|_| dump::is_dumping(catalogs.system()))?);
+    let relation = state.relation_by_id(state.aggregate_in(id).map_or(id, |aggregate| aggregate.view))?;
+    let step = Step::all_of(state, relation.id()).into_iter().find(|step| step.oid == oid)?;
+    step.statement(state).filter(|_| relation.place().0 == catalogs.system().current_database())
 }
 
 fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {

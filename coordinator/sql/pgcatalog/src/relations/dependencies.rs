@@ -18,7 +18,7 @@ use proto::TableId;
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "pg_depend" => |fill, catalog| {
-            let kinds: [Maker; 10] = [
+            let kinds: [Maker; 11] = [
                 super::publications::dependencies,
                 super::partitions::dependencies,
                 sequences::dependencies,
@@ -29,6 +29,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
                 of_routines,
                 of_types,
                 members,
+                super::dump::dependencies,
             ];
             kinds.iter().flat_map(|rows| rows(fill, catalog)).collect()
         },
@@ -268,15 +269,23 @@ fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         Some((table.id.0, "table", table.name.clone(), HypertableLabel::of(&table, &hypertable)?.to_string()))
     });
     let of_views = fill.selection.views(catalog).into_iter().filter_map(|view| {
-        let (aggregate, _) = view.continuous?;
-        let has_values = aggregate.finished.is_some() && aggregate.coverage.watermark.is_some();
-        let label = AggregateLabel { materialized_only: aggregate.materialized_only, has_values, reading: None };
+        let (aggregate, partials) = view.continuous?;
+        let stored = partials.hypertable.as_ref()?;
+        let label = AggregateLabel {
+            materialized_only: aggregate.materialized_only,
+            compress: stored.compression.is_some(),
+            interval: Some(stored.slicing.width()),
+            has_values: false,
+            reading: None,
+        };
         Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))
     });
-    let rows = of_tables.chain(of_views).map(|(oid, kind, name, label)| {
+    let of_schemas =
+        super::dump::schema_labels(catalog).into_iter().map(|(oid, name, label)| (oid, "schema", name, label));
+    let rows = of_tables.chain(of_views).chain(of_schemas).map(|(oid, kind, name, label)| {
         fill.row([
             ("objoid", int(oid)),
-            ("classoid", relation_oid("pg_class")),
+            ("classoid", relation_oid(if kind == "schema" { "pg_namespace" } else { "pg_class" })),
             ("objtype", Value::text(kind)),
             ("objname", Value::text(name)),
             ("provider", Value::text(HypertableLabel::PROVIDER)),

@@ -12,6 +12,7 @@ mod continuous;
 mod cron;
 mod dependencies;
 mod domains;
+mod dump;
 mod functions;
 mod index_rows;
 mod installed;

@@ -5,7 +5,7 @@ use crate::selection::Selection;
 use crate::system::{Schema, SystemCatalog};
 use crate::{quote_ident, schema};
 use definitions::{ChunkDef, ColumnDef, ColumnDomain, IndexDef, IndexItem, KeyKind, Sorting, TableDef};
-use proto::ColumnId;
+use proto::{ColumnId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::signatures::Kind;
@@ -245,7 +245,18 @@ pub(super) fn classes(selection: &Selection, catalog: &dyn SystemCatalog) -> Vec
             what: What::Sequence,
         });
     }
+    let dumped = super::dump::state(catalog);
     for view in selection.views(catalog) {
+        classes.extend(dumped.and_then(|state| crate::dump::listed_table(state, TableId(view.oid))).map(|table| {
+            Class {
+                oid: table.id.0,
+                schema: table.schema.clone(),
+                name: table.name.clone(),
+                owner: table.owner.clone(),
+                kind: 'r',
+                what: What::Table(Arc::new(table)),
+            }
+        }));
         classes.push(Class {
             oid: view.oid,
             schema: view.schema,

@@ -4,10 +4,12 @@ use super::cells::{char, default_oid, int};
 use super::model::{Class, What, classes, indexes, role_oid, schema_oid, schemas, system_schema_oid};
 use super::sequences::identity;
 use super::{Maker, attached, domains, functions, index_rows, installed, oids, partitions, user_types};
+use crate::dump::Step;
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use definitions::{ColumnDef, ColumnSource, TableDef};
+use proto::TableId;
 use std::collections::HashMap;
 use types::PgType;
 
@@ -21,7 +23,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_constraint" => super::constraints::pg_constraint,
         "pg_inherits" => inherits,
         "pg_partitioned_table" => partitions::partitioned_tables,
-        "pg_trigger" => attached::triggers,
+        "pg_trigger" => |fill, catalog| joined(fill, catalog, [attached::triggers, super::dump::triggers]),
         "pg_description" => attached::descriptions,
         "pg_foreign_table" => foreign_tables,
         "pg_rewrite" => attached::rewrites,
@@ -91,7 +93,9 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         .filter(|view| !view.options.is_empty())
         .map(|view| (view.oid, view.options));
     let view_options = view_options.collect::<HashMap<u32, Vec<String>>>();
+    let dumped = super::dump::state(catalog);
     let rows = classes(&fill.selection, catalog).into_iter().map(|class| {
+        let has_steps = dumped.is_some_and(|state| !Step::all_of(state, TableId(class.oid)).is_empty());
         let columns = match &class.what {
             What::Table(table) | What::Chunk(table, _) => table.columns.len(),
             What::View(columns) => columns.len(),
@@ -110,7 +114,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("relowner", Value::Int(role_oid(catalog, &class.owner))),
             ("reltype", int(if matches!(class.what, What::Table(_) | What::View(_)) { class.oid } else { 0 })),
             ("relhasindex", Value::Bool(has_index)),
-            ("relhastriggers", Value::Bool(has_trigger)),
+            ("relhastriggers", Value::Bool(has_trigger || has_steps)),
             ("relhassubclass", Value::Bool(has_children)),
             ("relchecks", int(if let What::Table(table) = &class.what { table.checks.len() as i32 } else { 0 })),
             ("relpersistence", char(if class.schema.starts_with("pg_temp_") { 't' } else { 'p' })),

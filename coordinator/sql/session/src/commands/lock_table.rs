@@ -4,6 +4,7 @@ use crate::state::{Nesting, TransactionState};
 use catalog::{CatalogState, Privilege, Relation};
 use cluster::locks::{Mode, Object, Wanted};
 use definitions::TableDef;
+use pgcatalog::dump;
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
 use std::sync::Arc;
@@ -73,6 +74,11 @@ fn lockable(
     name: &(Option<String>, String),
     mode: Mode,
 ) -> Result<Arc<TableDef>> {
+    let dumped = name.0.as_ref().and_then(|schema| dump::aggregate_of(catalog, &txn.database, schema, &name.1));
+    if let Some(aggregate) = dumped.filter(|_| mode == Mode::AccessShare) {
+        dump::check_readable(catalog, txn.current_user(), aggregate)?;
+        return Ok(Arc::clone(catalog.partials_of(aggregate)));
+    }
     let table = match txn.find(catalog, name) {
         Some(Relation::Table(table)) => table.clone(),
         Some(found) => {

@@ -4,10 +4,12 @@
 //! what a role sees of them. `lookups` answers the binder's other questions, with `programs` for the bodies of routines. `system` answers
 //! `pgcatalog`, `host` takes the calls of plans, with `commits` for positions and times, and `nodes` reaches the data nodes.
 //! PromQL finds its `measurements` while it runs. `policy_inputs` tells whether policies judge the past as they did then.
+//! `dump` has the relations that only `pg_dump` reads.
 
 pub mod changes;
 mod chunks;
 pub mod commits;
+mod dump;
 pub mod host;
 mod locked;
 mod lookups;

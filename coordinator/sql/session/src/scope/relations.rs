@@ -32,7 +32,7 @@ pub struct StatementRelations {
     pub search_path: Vec<String>,
     pub host: Arc<StatementHost>,
     pub replicas: Arc<ReplicaChoice>,
-    changes: ChangeView,
+    pub(super) changes: ChangeView,
     /// Every table and view the statement named, for the check of its rights; those a definition named with their reader.
     named: Mutex<Vec<(TableId, Option<String>)>>,
     /// Held by whoever removes entries from `named`.
@@ -100,7 +100,7 @@ impl StatementRelations {
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
                 .hint("Use the REFRESH MATERIALIZED VIEW command."));
         }
-        Ok(())
+        named.iter().try_for_each(|(id, _)| self.check_loaded(*id))
     }
 
     /// As [`Self::check_readable`], for a statement that names relations while it runs. Those that have passed are not checked again.
@@ -271,8 +271,8 @@ impl Relations for StatementRelations {
         if let RelationName::Locked(name) = name {
             return self.lockable(name);
         }
-        if let Some(chunks) = self.chunk_relation(name) {
-            return Some(chunks);
+        if let Some(found) = self.chunk_relation(name).or_else(|| self.dump_relation(name)) {
+            return Some(found);
         }
         match (self.find(name), name) {
             (Some(found), _) => self.found(found, name),
