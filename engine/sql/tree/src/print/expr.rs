@@ -54,6 +54,11 @@ impl Printer<'_> {
             ExprKind::Not(value) => {
                 Text::new(Precedence::Not, format!("NOT {}", self.operand(value, Precedence::Test)))
             }
+            // `IS NULL` would ask whether all fields of the row are NULL.
+            ExprKind::Is { value, test: Test::Null, negated } if value.ty.row_fields().is_some() => {
+                let not = if *negated { "" } else { "NOT " };
+                Text::new(Precedence::Test, format!("{} IS {not}DISTINCT FROM NULL", self.operand(value, Value)))
+            }
             ExprKind::Is { value, test, negated } => {
                 let test = match test {
                     Test::Null | Test::NullFields => "NULL",
@@ -158,7 +163,14 @@ impl Printer<'_> {
             other => (self.comparing(&left.ty, other), Precedence::Sum),
         };
         let (left, right) = of_mixed_widths(left, right);
-        Text::new(Precedence::Test, format!("{} {symbol} {}", self.operand(left, least), self.operand(right, least)))
+        let (is_anonymous_row, is_query) = (left.ty.has_fields(), matches!(right.kind, ExprKind::Subquery(_)));
+        let (left, right) = (self.operand(left, least), self.operand(right, least));
+        // A row constructor is compared with another one, or with a sub-query, field by field. Within a second constructor it is
+        // one value, in which two NULLs are equal.
+        if is_anonymous_row && left.starts_with("ROW(") && (is_query || right.starts_with("ROW(")) {
+            return Text::new(Precedence::Test, format!("ROW({left}) {symbol} ROW({right})"));
+        }
+        Text::new(Precedence::Test, format!("{left} {symbol} {right}"))
     }
 
     fn quantified(&mut self, value: &Expr, symbol: &str, all: bool, array: &Expr) -> Text {
