@@ -268,3 +268,23 @@ async fn a_publication_of_inserts_gets_each_inserted_row_and_no_other() {
         assert_eq!(added.join(" "), expected, "{statements}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_commit_that_would_omit_the_rows_of_an_outbox_is_refused() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (session, mut consumer) = (cluster.connect().await, Consumer::superuser(cluster.sql_addr()));
+    session.run("CREATE TABLE outbox (k int PRIMARY KEY); CREATE PUBLICATION p FOR TABLE outbox").await;
+    consumer.run("CREATE_REPLICATION_SLOT s LOGICAL test_decoding");
+    consumer.start("s", Lsn(0), LINES);
+    let event = "INSERT INTO outbox VALUES (1); DELETE FROM outbox";
+    for sql in [
+        format!("ALTER TABLE outbox ADD note text; {event}"),
+        format!("{event}; ALTER TABLE outbox ADD CHECK (k > 1)"),
+        format!("{event}; TRUNCATE outbox"),
+    ] {
+        assert_eq!(session.code(&sql).await, "0A000", "{sql}");
+    }
+    session.run(&format!("CREATE TABLE other (); TRUNCATE outbox; {event}")).await;
+    let lines = consumer.lines_until(newest(&session).await).join(", ");
+    assert!(lines.contains("INSERT: k[integer]:1, table public.outbox: DELETE: k[integer]:1"), "{lines}");
+}

@@ -112,3 +112,22 @@ async fn only_replicas_that_are_behind_are_replaced_early_and_their_node_gets_it
     cluster.restart(Member::Node(0));
     until(&session, states, &["in sync|4"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_slot_is_lost_instead_of_skipping_rows_that_hints_lack() {
+    let (mut cluster, session) = replicated(3, &NO_REPLACEMENT).await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL); CREATE PUBLICATION p FOR TABLE t").await;
+    session.run("SELECT create_distributed_hypertable('t', 'time', data_nodes => '{dn1,dn2}')").await;
+    session.run("INSERT INTO t VALUES ('2024-01-05')").await;
+    cluster.kill(Member::Node(0));
+    until(&session, "SELECT ping_data_node('dn1')", &["f"]).await;
+    session.run("SELECT pg_create_logical_replication_slot('early', 'pgoutput')").await;
+    session.run("INSERT INTO t VALUES ('2024-01-06'), ('2024-01-07'); DELETE FROM t WHERE time = '2024-01-06'").await;
+    session.run("SELECT pg_create_logical_replication_slot('late', 'pgoutput')").await;
+    session.run("INSERT INTO t VALUES ('2024-01-08')").await;
+    cluster.kill(Member::Node(1));
+    cluster.restart(Member::Node(0));
+    until(&session, "SELECT state FROM seriatim_information.replicas WHERE node_name = 'dn1'", &["in sync"]).await;
+    let slots = "SELECT slot_name, wal_status FROM pg_replication_slots ORDER BY 1";
+    assert_eq!(session.lines(slots).await, ["early|lost", "late|reserved"]);
+}

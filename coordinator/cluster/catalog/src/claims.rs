@@ -345,6 +345,7 @@ impl Claims {
             | C::MarkRewrite { .. }
             | C::MarkActions { .. }
             | C::MarkRevert { .. }
+            | C::MarkTransientRows(_)
             | C::Assume(_) => {}
         }
     }

@@ -44,6 +44,7 @@ pub struct Layout {
     unique: Vec<usize>,
     readings: BTreeMap<CommitSeq, Reading>,
     /// The commit that has changed the table's definition. Its transient versions may violate the new one, and are left out.
+    /// They stem from updates, because such a commit is refused if it inserts and deletes rows of a published table.
     altered_by: Option<CommitSeq>,
 }
 

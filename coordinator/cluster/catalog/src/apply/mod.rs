@@ -179,7 +179,7 @@ impl CatalogState {
             C::Partition(table, change) => self.change_partition(*table, change),
             C::Publication(change) => self.change_publication(change),
             C::MarkRewrite { table, has_writes } => self.check_rewrite(*table, *has_writes),
-            C::MarkActions { .. } | C::MarkRevert { .. } => Ok(()),
+            C::MarkActions { .. } | C::MarkRevert { .. } | C::MarkTransientRows(_) => Ok(()),
             C::CreateEnum(def) => self.create_type(def),
             C::AlterEnum(def) => self.alter_type(def),
             C::DropEnum(oid) => self.drop_type(*oid),

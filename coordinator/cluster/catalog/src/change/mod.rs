@@ -465,6 +465,8 @@ pub enum CatalogChange {
         table: TableId,
         position: proto::Lsn,
     },
+    /// Changes nothing. A single replica has the rows that this commit may have inserted into the table and deleted again.
+    MarkTransientRows(TableId),
 }
 
 /// How a stream is to read the rows that a commit has added to a table and removed from it.

@@ -128,7 +128,7 @@ impl CatalogChange {
             self,
             C::RecordRuns { .. } | C::EndRun { .. } | C::SetCoverage { .. } | C::RenewRefreshPoint { .. }
         );
-        let is_mark = matches!(self, C::MarkActions { .. } | C::MarkRevert { .. });
+        let is_mark = matches!(self, C::MarkActions { .. } | C::MarkRevert { .. } | C::MarkTransientRows(_));
         !(is_of_chunks || is_of_jobs || is_mark || matches!(self, C::MoveSequence { .. } | C::Assume(_)))
     }
 }

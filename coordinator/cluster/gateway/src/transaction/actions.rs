@@ -7,7 +7,7 @@
 use super::migration::{Effect, Write};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Publication, PublishedAction, PublishedTable, Reading, Tag};
-use definitions::TableDef;
+use definitions::{ChunkDef, TableDef};
 use proto::version::WIRE;
 use proto::{Error, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,8 @@ pub enum Action {
     InsertAfterDelete,
     /// A delete has followed an insert or an update, so it may have removed a row of the same transaction.
     DeleteAfterWrite,
+    /// As in an outbox, a row that the commit leaves no trace of may be an event for subscribers.
+    DeleteAfterInsert,
 }
 
 /// By the root of each table's partitions, with the first sub-transaction that has done it.
@@ -83,7 +85,8 @@ impl Transaction {
             }
             _ => None,
         };
-        for action in implied.into_iter().chain([action]) {
+        let is_outbox = action == Action::Delete && actions.has(root, Action::Insert);
+        for action in implied.into_iter().chain(is_outbox.then_some(Action::DeleteAfterInsert)).chain([action]) {
             actions.0.entry((root, action)).or_insert(sub);
         }
     }
@@ -103,7 +106,8 @@ impl Transaction {
     }
 
     /// # Errors
-    /// `0A000` if a publication could not tell which changes to send, and `55000` for a mark before the upgrade is finalized.
+    /// `0A000` if a publication could not tell which changes to send, or would miss some. `55000` for a mark before the upgrade is
+    /// finalized.
     pub(super) fn mark_actions(&mut self, actions: &Actions, writes: &BTreeMap<Write, SubTxn>) -> Result<()> {
         let emptied = truncated_after_writes(writes);
         if emptied.is_empty() && actions.0.keys().all(|(_, action)| *action == Action::Insert) {
@@ -117,6 +121,19 @@ impl Transaction {
             {
                 return Err(refusal("writing and then truncating", publication, sent));
             }
+            if let Some((publication, sent)) = sending.first()
+                && actions.has(catalog.root_of(table), Action::DeleteAfterInsert)
+            {
+                // A stream leaves such rows out of a commit that changes their table, because they may not fit its new definition.
+                let is_altered = self.changes.iter().any(CatalogChange::may_alter_published)
+                    && self.cluster.catalog().table_by_id(table).is_some_and(|old| *old != sent.table);
+                if is_altered || emptied.contains(&table) {
+                    return Err(lost_events(if is_altered { "altering" } else { "truncating" }, publication, sent));
+                }
+                if self.has_lone_holder(table) && catalog.cluster_version() >= WIRE.current {
+                    self.change(CatalogChange::MarkTransientRows(table))?;
+                }
+            }
             sending.retain(|(publication, _)| sends_some(publication, &ROW_ACTIONS));
             if !sending.is_empty()
                 && let Some(reading) = actions.reading(catalog.root_of(table), &sending)?
@@ -127,6 +144,13 @@ impl Transaction {
             }
         }
         Ok(())
+    }
+
+    /// Whether it has written to a chunk of the table whose other replicas may have to catch up from hints.
+    fn has_lone_holder(&self, table: TableId) -> bool {
+        let is_replicated = self.view.table_by_id(table).is_some_and(|table| self.view.placement(table).factor > 1);
+        let holders_count = |held: &ChunkDef| held.replicas.iter().filter(|own| self.takes_part(&own.node)).count();
+        is_replicated && self.touched.values().any(|held| held.table == table && holders_count(held) < 2)
     }
 }
 
@@ -163,4 +187,13 @@ fn refusal(what: &str, publication: &Publication, sent: &PublishedTable) -> Erro
             publication.name
         ))
         .hint("Use a transaction for each kind of change, or publish all kinds.")
+}
+
+fn lost_events(what: &str, publication: &Publication, sent: &PublishedTable) -> Error {
+    let table = &sent.table.name;
+    Error::unsupported(format!(
+        "inserting and deleting rows of published table \"{table}\", and {what} it, in one transaction"
+    ))
+    .detail(format!("Publication \"{}\" could not send the rows that are both inserted and deleted.", publication.name))
+    .hint("Change the table and its rows in separate transactions.")
 }
