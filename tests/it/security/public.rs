@@ -76,3 +76,31 @@ async fn an_old_database_stays_open_and_the_status_says_how_to_close_it() {
     assert_eq!(code_as(&old, "passer_by", OVERLOAD).await, "42501");
     assert!(!status().contains("template1"));
 }
+
+/// Until the upgrade is finalized, a body in quotes is stored exactly as release 0.5.0 stored one with `RETURN`.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_temporary_table_does_not_unlock_a_definer_of_an_earlier_release() {
+    let cluster = Cluster::adopt(Shape::Embedded, unpack("0a517079", "embedded"), &[], &[], PASSWORD).await;
+    let session = cluster.connect_after_recovery().await;
+    let status = || {
+        let mut command = binary();
+        command.env("PGPASSWORD", PASSWORD).args(["status", "--sql-addr", &cluster.sql_addr().to_string()]);
+        String::from_utf8(command.output().unwrap().stdout).unwrap()
+    };
+    let create = "CREATE OR REPLACE FUNCTION public.is_admitted() RETURNS boolean SECURITY DEFINER LANGUAGE sql
+        AS 'SELECT EXISTS (SELECT FROM admitted)'";
+    session.run(&format!("CREATE TABLE admitted (n int); {create}")).await;
+    session.run("SELECT seriatim.finalize_upgrade()").await;
+    session.run("CREATE TEMP TABLE admitted AS SELECT 1 AS n").await;
+    for path in ["public", "pg_temp, public", "pg_temp"] {
+        session.run(&format!("SET search_path = {path}")).await;
+        assert_eq!(session.value("SELECT public.is_admitted()").await, "f", "{path}");
+        assert_eq!(session.value("SHOW search_path").await, path);
+    }
+    assert!(status().contains("public.is_admitted() in database"), "{}", status());
+
+    // As in PostgreSQL, a body that is known to be in quotes finds what its caller finds.
+    session.run(create).await;
+    assert_eq!(session.value("SELECT public.is_admitted()").await, "t");
+    assert!(!status().contains("is_admitted"));
+}

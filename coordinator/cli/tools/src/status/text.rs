@@ -11,6 +11,7 @@ pub(super) fn of(report: &Report) -> String {
     }
     let parts = report.status.iter().flat_map(|status| {
         [
+            unbound_routines(status),
             open_databases(status),
             uncounted_rows(status),
             advice(status),
@@ -27,6 +28,14 @@ pub(super) fn of(report: &Report) -> String {
     }
     // Users choose some of these names, and a terminal must not take one for a command.
     lines.iter().map(|line| line.replace(char::is_control, " ")).collect::<Vec<_>>().join("\n")
+}
+
+/// Their bodies may as well have been written in quotes, so they do not count against the cluster's health.
+fn unbound_routines(status: &ClusterStatus) -> Vec<String> {
+    let heading = "These SECURITY DEFINER routines follow their callers' search path, even if they were written with \
+                   BEGIN ATOMIC or RETURN. Create them again after the upgrade is finalized:";
+    let names = status.unbound_routines.iter().map(|name| format!("  {name}"));
+    (!status.unbound_routines.is_empty()).then(|| heading.to_owned()).into_iter().chain(names).collect()
 }
 
 /// An administrator may have opened them on purpose, so they do not count against the cluster's health.

@@ -68,6 +68,9 @@ pub struct FunctionDef {
     /// What a `body` with `BEGIN ATOMIC` or `RETURN` meant when it was written. Its text may have names that no longer exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredBody>,
+    /// The `body` is known to have been written in quotes. Release 0.5 and earlier did not record that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_quoted: bool,
     #[serde(default = "Grants::of_new_function")]
     pub grants: Grants,
     /// An operator has its symbol as its name. A cast takes its source and returns its target, and is at [`FunctionDef::CASTS`].
@@ -95,6 +98,13 @@ impl FunctionDef {
 
     pub fn aggregate(&self) -> Option<&AggregateDef> {
         if let Some(Derived::Aggregate(def)) = &self.derived { Some(def) } else { None }
+    }
+
+    /// Whether it is a `SECURITY DEFINER` routine whose author may rely on names that were never bound. Earlier releases stored a
+    /// body with `BEGIN ATOMIC` or `RETURN` as a text in SQL, without blanks around it and without a last semicolon.
+    pub fn may_be_unbound_definer(&self) -> bool {
+        let is_unknown = self.language == "sql" && self.stored.is_none() && !self.is_quoted;
+        self.is_definer && is_unknown && self.body.trim() == self.body && !self.body.ends_with(';')
     }
 
     pub fn is_cast(&self) -> bool {

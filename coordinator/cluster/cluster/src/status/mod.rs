@@ -58,6 +58,9 @@ pub struct ClusterStatus {
     pub tier: TierReport,
     #[serde(default)]
     pub busy_chunk: Option<BusyChunk>,
+    /// Up to 100 `SECURITY DEFINER` routines that an earlier release may have stored without binding their names.
+    #[serde(default)]
+    pub unbound_routines: Vec<String>,
     /// A restore of the whole cluster has begun, and is running or has failed.
     #[serde(default)]
     pub is_restoring: bool,

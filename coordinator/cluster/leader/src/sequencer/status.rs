@@ -62,6 +62,11 @@ impl Sequencer {
                 .filter(|database| database.allow_connections && database.is_open())
                 .map(|database| OpenDatabase::named(&database.name))
                 .collect(),
+            unbound_routines: (catalog.databases().flat_map(|database| catalog.functions(&database.name)))
+                .filter(|def| def.may_be_unbound_definer())
+                .map(|def| format!("{}.{} in database {}", def.schema, def.signature(), def.database))
+                .take(100)
+                .collect(),
         }
     }
 

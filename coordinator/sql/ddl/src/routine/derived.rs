@@ -103,6 +103,7 @@ pub(super) async fn declared(
         settings: Vec::new(),
         body: String::new(),
         stored: None,
+        is_quoted: false,
         grants: Grants::of_new_function(),
         derived: None,
     };

@@ -109,6 +109,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
         settings: Vec::new(),
         body,
         stored: None,
+        is_quoted: false,
         derived: None,
     };
     type_usage::check_arguments(&catalog, session.current_user(), &def)?;
@@ -116,6 +117,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
     def.stored = Box::pin(standard_body::bind(session, &def, create.body_form)).await?;
+    def.is_quoted = def.stored.is_none() && catalog.cluster_version() >= proto::version::WIRE.current;
     if let Some(replaced) = &replaced {
         check_replaceable(&catalog, replaced, &def)?;
         Box::pin(keep_aggregates(session, replaced, &def)).await?;

@@ -96,6 +96,11 @@ impl Nesting {
             settings.push((name.clone(), txn.variables.own(name).cloned()));
             txn.variables.set(name, value).inspect_err(|_| self.ascend())?;
         }
+        if def.may_be_unbound_definer() {
+            let path = path_with_temporary_last(txn.variables.search_path(&def.owner), def);
+            settings.push(("search_path".to_owned(), txn.variables.own("search_path").cloned()));
+            txn.variables.set("search_path", &path).inspect_err(|_| self.ascend())?;
+        }
         let was_definer = self.is_definer;
         self.is_definer |= def.is_definer;
         let reading = self.reading;
@@ -175,4 +180,11 @@ impl Nesting {
         let text = format!("cannot set parameter \"{setting}\" within security-definer function");
         Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
     }
+}
+
+/// The caller may have left out the schemas that the routine's author meant, so the likely ones come before the temporary tables.
+fn path_with_temporary_last(path: Vec<String>, def: &FunctionDef) -> String {
+    let all = path.iter().map(String::as_str).chain([def.schema.as_str(), "public"]);
+    let permanent = all.filter(|schema| !catalog::temporary::is_named(Some(*schema)));
+    permanent.chain(["pg_temp"]).map(types::quote_ident).collect::<Vec<_>>().join(", ")
 }
