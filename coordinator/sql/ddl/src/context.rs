@@ -261,8 +261,13 @@ impl dyn Context {
 
     /// As `change`, of a relation that the current role owns.
     pub(crate) async fn change_relation(&mut self, change: CatalogChange) -> Result<()> {
-        if let CatalogChange::SetOwner { owner, .. } = &change {
+        if let CatalogChange::SetOwner { relation, owner } = &change {
             self.check_member_of(owner).await?;
+            let catalog = self.catalog().await;
+            let is_new = catalog.relation_by_id(*relation).is_some_and(|found| found.owner() != owner.as_str());
+            if is_new && !catalog.is_superuser(self.current_user()) {
+                catalog.check_relation_in(owner, *relation, None)?;
+            }
         }
         self.change(change).await
     }

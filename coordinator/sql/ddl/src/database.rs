@@ -221,6 +221,10 @@ pub async fn alter_schema(session: &mut dyn Context, alter: &AlterObjectStmt) ->
         }
         ObjectChange::SetOwner(owner) => {
             let owner = checked_owner(session, owner).await?;
+            // As in PostgreSQL, it is the current role that must be able to create a schema.
+            if owner != schema.owner && !catalog.may_in_database(session.current_user(), &database, Right::Create) {
+                return Err(no_privilege(format!("permission denied for database {database}")));
+            }
             CatalogChange::SetSchemaOwner { database, name, owner }
         }
         ObjectChange::SetSchema(_) => return Err(Error::internal("a schema is in no schema")),

@@ -131,3 +131,16 @@ pub async fn checked_owner(session: &mut dyn Context, owner: &Ident) -> Result<S
     session.check_member_of(&owner).await?;
     Ok(owner)
 }
+
+/// As [`checked_owner`], for a routine or a type in a schema, whose owner is now `former`.
+///
+/// # Errors
+/// Also `42501` if the new owner could not create it there, unless a superuser asks.
+pub async fn checked_owner_in(session: &mut dyn Context, owner: &Ident, former: &str, schema: &str) -> Result<String> {
+    let owner = checked_owner(session, owner).await?;
+    if owner != former && !session.is_superuser().await {
+        let catalog = session.catalog().await;
+        catalog.check_may_create(&owner, session.database(), schema)?;
+    }
+    Ok(owner)
+}

@@ -292,6 +292,10 @@ pub trait SystemCatalog: Send + Sync {
     }
     /// Name, oid, schema and version of the other extensions that were created.
     fn other_extensions(&self) -> Vec<(String, u32, String, String)>;
+    /// `None` for an extension that belongs to the superusers.
+    fn extension_owner(&self, _name: &str) -> Option<String> {
+        None
+    }
 
     fn session_user(&self) -> String;
     fn current_user(&self) -> String;

@@ -87,7 +87,10 @@ impl CatalogState {
     }
 
     /// Without a `schema`, the relation stays in its own.
-    fn check_relation_in(&self, role: &str, relation: TableId, schema: Option<&String>) -> Result<()> {
+    ///
+    /// # Errors
+    /// `42501` if the role could not create the relation there.
+    pub fn check_relation_in(&self, role: &str, relation: TableId, schema: Option<&String>) -> Result<()> {
         let Some(found) = self.relation_by_id(relation) else { return Ok(()) };
         let (database, own, _) = found.place();
         let schema = schema.map_or(own, String::as_str);
@@ -112,7 +115,9 @@ impl CatalogState {
         }
     }
 
-    fn check_may_create(&self, role: &str, database: &str, schema: &str) -> Result<()> {
+    /// # Errors
+    /// `42501` unless the role has the privilege `CREATE` on the schema.
+    pub fn check_may_create(&self, role: &str, database: &str, schema: &str) -> Result<()> {
         if is_temporary(schema) || self.may_in_schema(role, database, schema, Right::Create) {
             return Ok(());
         }

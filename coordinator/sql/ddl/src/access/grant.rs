@@ -168,6 +168,33 @@ fn on_builtin(session: &mut dyn Context, granting: &GrantStmt, objects: &str) ->
     Ok(())
 }
 
+/// For `ALL FUNCTIONS IN SCHEMA` and its like. The functions of extensions are built in, and stay open to everybody.
+///
+/// # Errors
+/// `0A000` if the statement would take some of them from PUBLIC.
+fn on_extensions(
+    session: &mut dyn Context,
+    catalog: &CatalogState,
+    granting: &GrantStmt,
+    kind: &str,
+    schema: &str,
+) -> Result<()> {
+    let has_kind = |name: &str| kind != "procedure" || name == "timescaledb";
+    let found = catalog.extensions(session.database()).find(|(name, own)| own.schema == schema && has_kind(name));
+    let Some(name) = found.map(|(name, _)| name.clone()).filter(|_| !granting.grant) else { return Ok(()) };
+    if !catalog.is_superuser(session.current_user()) {
+        // They belong to a superuser, so PostgreSQL leaves them alone too.
+        warn_not_passed_on(session, &name, false, false);
+    } else if !granting.option && granting.grantees.iter().any(|own| own.folded() == "public") {
+        return Err(Error::unsupported(format!(
+            "revoking privileges on the routines of extension \"{name}\" from PUBLIC"
+        ))
+        .detail(format!("The extension is in schema {schema}, and every role may use it. Nothing has been revoked."))
+        .hint("Revoke on your own routines by their names, or keep them in a schema without extensions."));
+    }
+    Ok(())
+}
+
 /// # Errors
 /// `55000` while a server of the previous release may still run, which would take the entry for a grant.
 pub(super) fn check_withholding(catalog: &CatalogState) -> Result<()> {
@@ -319,6 +346,7 @@ async fn securables(session: &mut dyn Context, granting: &GrantStmt, objects: &P
                     let meant = relations.filter(|one| matches!(one, Relation::Sequence(_)) == (*kind == "sequence"));
                     found.extend(meant.map(|one| Securable::Relation(one.id())));
                 } else {
+                    on_extensions(session, &catalog, granting, kind, name)?;
                     let meant = catalog.functions_with(Tag::Schema(session.database(), name));
                     let meant = meant.filter(|own| own.is_callable() && is_of(kind, own.is_procedure));
                     found.extend(meant.map(|own| Securable::Function(own.oid)));

@@ -4,7 +4,7 @@ use super::function_signature::{Parameters, Returned, invalid, parameters, resul
 use super::{derived, routines, standard_body};
 use crate::access::type_usage;
 use crate::errors::{no_privilege, wrong_object};
-use crate::lookup::{checked_owner, skip_or};
+use crate::lookup::{checked_owner_in, skip_or};
 use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use crate::type_names::{bare_name, declared_domain};
@@ -313,7 +313,9 @@ pub async fn alter(
     let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match change {
         Some(ObjectChange::Rename(name)) => def.name = new_name(name, &def.schema)?,
-        Some(ObjectChange::SetOwner(owner)) => def.owner = checked_owner(session, owner).await?,
+        Some(ObjectChange::SetOwner(owner)) => {
+            def.owner = checked_owner_in(session, owner, &def.owner, &def.schema).await?
+        }
         Some(ObjectChange::SetSchema(schema)) => def.schema = session.target_schema(Some(&schema.folded())).await?,
         None if def.derived.is_some() => return Err(is_aggregate(&def)),
         None => set_options(session, &mut def, options).await?,

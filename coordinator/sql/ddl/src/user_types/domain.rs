@@ -7,7 +7,7 @@ use crate::column::declaration::bind_default;
 use crate::constraint::checks;
 use crate::definition::of_domain;
 use crate::errors::{duplicate_object, no_type, syntax_error};
-use crate::lookup::{checked_owner, skip_or};
+use crate::lookup::{checked_owner_in, skip_or};
 use crate::names::{checked_name, free_name, new_name};
 use crate::removal::dependents::drop_dependents;
 use crate::type_names::{domain_of, usable_type};
@@ -108,7 +108,9 @@ pub async fn alter(session: &mut dyn Context, name: &Name, wanted: &ObjectChange
     let mut altered = DomainDef::clone(&*found(session, name).await?);
     match wanted {
         ObjectChange::Rename(name) => altered.name = new_name(name, &altered.schema)?,
-        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
+        ObjectChange::SetOwner(owner) => {
+            altered.owner = checked_owner_in(session, owner, &altered.owner, &altered.schema).await?
+        }
         ObjectChange::SetSchema(schema) => altered.schema = session.target_schema(Some(&schema.folded())).await?,
     }
     session.change(CatalogChange::PutDomain(altered)).await

@@ -3,7 +3,7 @@
 use crate::Context;
 use crate::caller::Name;
 use crate::errors::{duplicate_object, invalid_value, no_type, wrong_object};
-use crate::lookup::{checked_owner, skip_or};
+use crate::lookup::{checked_owner_in, skip_or};
 use crate::names::{checked_name, new_name};
 use crate::removal::dependents;
 use catalog::{CatalogChange, Object, TypeDef};
@@ -81,7 +81,9 @@ pub async fn move_to(session: &mut dyn Context, name: &Name, wanted: &ObjectChan
     let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
         ObjectChange::Rename(name) => altered.ty.name = new_name(name, &altered.schema)?,
-        ObjectChange::SetOwner(owner) => altered.owner = checked_owner(session, owner).await?,
+        ObjectChange::SetOwner(owner) => {
+            altered.owner = checked_owner_in(session, owner, &altered.owner, &altered.schema).await?
+        }
         ObjectChange::SetSchema(schema) => {
             altered.schema = session.target_schema(Some(&schema.folded())).await?;
         }

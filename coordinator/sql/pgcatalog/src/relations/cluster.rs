@@ -214,7 +214,7 @@ fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ),
             ("oid", int(oid)),
             ("extname", Value::text(name)),
-            ("extowner", int(10)),
+            ("extowner", catalog.extension_owner(name).map_or(int(10), |owner| Value::Int(role_oid(catalog, &owner)))),
             ("extnamespace", Value::Int(schema_oid(catalog, schema))),
             ("extrelocatable", Value::Bool(false)),
             ("extversion", Value::text(version)),

@@ -277,6 +277,10 @@ impl SystemCatalog for System {
         created.map(shown).collect()
     }
 
+    fn extension_owner(&self, name: &str) -> Option<String> {
+        self.catalog.database(&self.database).ok()?.extensions.get(name)?.owner.clone()
+    }
+
     fn session_user(&self) -> String {
         self.variables.lock().raw("session_authorization").to_owned()
     }
