@@ -143,6 +143,7 @@ async fn transactions_prepared_statements_and_large_results() {
     }
     assert_eq!(client.number("SELECT count(*) FROM t").await, 20_001);
     // Begun by SQL, a transaction is the next statement's too.
+    client.log_in("postgres", "").await.unwrap();
     client.update("BEGIN", None).await.unwrap();
     client.update("DELETE FROM t", None).await.unwrap();
     assert_eq!(client.number("SELECT count(*) FROM t").await, 0);

@@ -20,14 +20,14 @@ async fn clients_without_a_token_share_no_session() {
     first.update("SET application_name = 'first'", None).await.unwrap();
     assert_ne!(text(&mut second, "SHOW application_name", None).await, "first");
 
-    first.update("BEGIN", None).await.unwrap();
-    second.update("INSERT INTO t VALUES (1)", None).await.unwrap();
-    first.update("ROLLBACK", None).await.unwrap();
+    // A silent reconnect would end such a transaction, and let the later statements commit by themselves.
+    assert!(first.update("BEGIN", None).await.unwrap_err().message().ends_with("[0A000]"));
+    first.update("INSERT INTO t VALUES (1)", None).await.unwrap();
     assert_eq!(second.number("SELECT count(*) FROM t").await, 1);
 
     // The session ends with its connection: the second INSERT waits for the key until the first one is rolled back.
-    first.update("BEGIN", None).await.unwrap();
-    first.update("INSERT INTO t VALUES (2)", None).await.unwrap();
+    let open = first.begin().await;
+    first.update("INSERT INTO t VALUES (2)", Some(&open)).await.unwrap();
     drop(first);
     assert_eq!(second.update("INSERT INTO t VALUES (2)", None).await.unwrap(), 1);
 }
@@ -114,6 +114,7 @@ async fn choose(client: &mut Client, database: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn choosing_a_database_keeps_the_role_and_the_transaction() {
     let (_cluster, mut client) = start().await;
+    client.log_in("postgres", "").await.unwrap();
     for sql in ["CREATE DATABASE other", "CREATE ROLE app", "SET ROLE app", "BEGIN", "SET LOCAL app.tenant = '7'"] {
         client.update(sql, None).await.unwrap();
     }

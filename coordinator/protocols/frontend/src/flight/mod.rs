@@ -21,6 +21,8 @@ mod results;
 mod session;
 mod settings;
 mod statement;
+#[cfg(test)]
+mod tests;
 
 use crate::quoted;
 use arrow::datatypes::SchemaRef;
@@ -145,6 +147,7 @@ impl Flight {
             database,
             application: caller.application.clone(),
             origin: caller.origin.clone(),
+            has_token: matches!(key, SessionKey::Token(_)),
         };
         let session = Arc::new(Session::new(access, self.clock.elapsed()));
         self.make_room();

@@ -43,6 +43,8 @@ pub(super) struct Access {
     pub application: String,
     /// Where the login came from. Later calls may come from elsewhere.
     pub origin: Origin,
+    /// Without a token, the session ends with its connection, and the client is not told.
+    pub has_token: bool,
 }
 
 pub(super) struct Session {
@@ -329,7 +331,7 @@ impl Session {
     /// A statement has come to its end.
     ///
     /// # Errors
-    /// Of the commit.
+    /// Of the commit; `0A000` if a client without a token has begun a transaction by SQL, which is then rolled back.
     pub(super) async fn done(&self, mut place: Place, wrote: bool, tag: &str) -> Result<()> {
         let synced = place.worker().sql_session().sync().await;
         if let Err(error) = synced {
@@ -339,6 +341,11 @@ impl Session {
         let status = place.worker().sql_session().transaction_status();
         match place {
             Place::Own(taken) if status == TransactionStatus::Idle => self.give_back(taken),
+            Place::Own(_) if !self.access.has_token => {
+                return Err(Error::unsupported("BEGIN in a Flight session without a token")
+                    .detail("gRPC reconnects silently, and the later statements would then commit by themselves.")
+                    .hint("Log in with a handshake and send its token, or use the action BeginTransaction."));
+            }
             Place::Own(taken) => {
                 self.transactions.lock().insert(BY_SQL, Arc::new(Transaction::new(Some(taken))));
             }

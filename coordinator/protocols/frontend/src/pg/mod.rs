@@ -37,7 +37,7 @@ mod tcp;
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod unnamed;
 mod wire;
 

@@ -57,7 +57,7 @@ impl Stream for TracedStream {
 }
 
 /// Roles: `trusty` needs no password, `alice` has `secret`; database `gone` does not exist.
-pub(super) struct SqlServer {
+pub(crate) struct SqlServer {
     pub(super) log: Log,
     /// Batches taken from the streams of all sessions.
     pub(super) batches_polled: Arc<AtomicU64>,
@@ -65,7 +65,7 @@ pub(super) struct SqlServer {
 }
 
 impl SqlServer {
-    pub(super) fn new() -> Arc<SqlServer> {
+    pub(crate) fn new() -> Arc<SqlServer> {
         let log = Log(Arc::new(watch::Sender::default()));
         let alice = Verifier::from_password("secret", &proto::SystemRng);
         Arc::new(SqlServer { log, batches_polled: Arc::default(), alice })

@@ -1,7 +1,7 @@
 //! The wire against a fake session: real sockets, a real client (tokio-postgres), and a client that breaks the rules.
 
 mod client;
-mod fake;
+pub(crate) mod fake;
 mod flow;
 mod login;
 
