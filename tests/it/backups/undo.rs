@@ -1,6 +1,6 @@
 //! Undoing mistakes with the default history, by the recipe of the manual; and who may read what is kept for that.
 
-use crate::cluster::{Cluster, Member, Shape};
+use crate::cluster::{Cluster, Member, Shape, until_true};
 
 const PAGE: &str = include_str!("../../../docs/operate/history.md");
 
@@ -93,4 +93,21 @@ async fn the_past_moves_with_its_chunk_and_outlives_the_former_node() {
     session.run(&format!("SELECT delete_data_node('{from}')")).await;
     session.run("DROP TABLE t").await;
     assert_eq!(session.lines(&past).await, ["1", "2", "3"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_time_before_a_truncate_is_too_old_after_vacuum_full() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t AS SELECT 1 AS n").await;
+    let before = session.value("SELECT clock_timestamp()").await;
+    let past = format!("SELECT * FROM t FOR SYSTEM_TIME AS OF '{before}'");
+    session.run("TRUNCATE t").await;
+    until_true("the rows are erased", async || {
+        session.run("VACUUM FULL t").await;
+        !session.code(&past).await.is_empty()
+    })
+    .await;
+    assert_eq!(session.code(&past).await, "72000");
+    assert_eq!(session.code(&format!("BEGIN AS OF SYSTEM TIME '{before}'; SELECT * FROM t")).await, "72000");
 }

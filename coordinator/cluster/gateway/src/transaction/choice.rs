@@ -27,6 +27,7 @@ pub struct ReplicaChoice {
     left_out: Vec<NodeName>,
     has_alternatives: AtomicBool,
     prefers_own_node: AtomicBool,
+    reads_past: AtomicBool,
 }
 
 /// The nodes as one statement reads them.
@@ -73,6 +74,7 @@ impl Transaction {
             left_out: self.staging.left_out().keys().cloned().collect(),
             has_alternatives: AtomicBool::new(false),
             prefers_own_node: AtomicBool::new(false),
+            reads_past: AtomicBool::new(self.is_in_past()),
         })
     }
 
@@ -213,9 +215,19 @@ impl ReplicaChoice {
         StatementLinks { cluster: Arc::clone(&self.cluster), left_out: self.left_out.clone() }
     }
 
-    /// Whether a chunk was chosen for that has another replica.
+    /// For a table that a statement of the present reads as of an earlier time.
+    pub fn note_past(&self) {
+        self.reads_past.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether it reads an earlier time, whose chunks may have been erased.
+    pub fn reads_past(&self) -> bool {
+        self.reads_past.load(Ordering::Relaxed)
+    }
+
+    /// Whether a chunk was chosen for that may have another replica. A chunk of the past may have moved or been erased since.
     pub fn has_alternatives(&self) -> bool {
-        self.has_alternatives.load(Ordering::Relaxed)
+        self.has_alternatives.load(Ordering::Relaxed) || self.reads_past()
     }
 }
 

@@ -87,6 +87,15 @@ pub fn with_failover(
             };
             match first {
                 Err(error) if runs_again => tracing::debug!(%error, "a query runs again"),
+                // Nodes keep a dropped chunk for all its readers, unless VACUUM FULL has given up that part of the history.
+                Err(error)
+                    if replicas.reads_past()
+                        && error.code == SqlState::SERIALIZATION_FAILURE
+                        && error.message.ends_with(" was dropped") =>
+                {
+                    let detail = "VACUUM FULL has erased rows that the table had at that time.";
+                    return Err(Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old").detail(detail));
+                }
                 first => return Ok(stream::iter([first]).chain(rows).boxed()),
             }
             drop(rows);

@@ -80,6 +80,7 @@ impl Present {
             part.conditions.extend(former);
             return Ok(Some(Relation::Restricted(Arc::new(part))));
         }
+        relations.replicas.note_past();
         let chunks = relations.replicas.of_table(def.id, &then.table_chunks(&def), None);
         Ok(Some(Relation::Past { def, chunks, snapshot }))
     }
