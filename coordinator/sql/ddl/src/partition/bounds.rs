@@ -8,10 +8,9 @@ use binder::Definition;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
-use service::Notice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec, QualifiedName};
+use syntax::ast::{self, Expr, ForValues, PartitionBoundSpec, PartitionRangeDatum, PartitionSpec};
 use tree::ExprKind;
 use types::{Collation, PgType};
 
@@ -39,16 +38,21 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
         let mut item = key_item(session, table, bare).await.map_err(|error| written.location.mark(error))?;
         let ty = item.ty(table);
         if strategy == Strategy::Range && ty.is_collatable() {
-            if collation.is_some_and(Collation::is_linguistic) {
+            let has_default = session.caller().variables.settings().default_collation.is_some();
+            let has_own = matches!(&item, KeyItem::Column(id) if table.column_by_id(*id).is_some_and(|own| own.collation.is_some()));
+            let needs_clause = has_linguistic_part(table, &item)? || (has_default && !has_own);
+            let is_linguistic = match collation {
+                Some(named) if named.is_default() => has_default,
+                Some(named) => named.is_linguistic(),
+                None => needs_clause,
+            };
+            if is_linguistic {
                 return Err(Error::unsupported("range partitioning by a text in the collation of a language")
                     .hint("Write COLLATE \"C\" after the key, so that the bounds are compared by their bytes."));
             }
             // A dump must repeat the clause.
-            let has_default = session.caller().variables.settings().default_collation.is_some();
-            let has_own = matches!(&item, KeyItem::Column(id) if table.column_by_id(*id).is_some_and(|own| own.collation.is_some()));
-            if has_linguistic_part(table, &item)? || (has_default && !has_own) {
-                let clause = if collation.is_some() { written.clone() } else { by_bytes(session, written) };
-                item = key_item(session, table, &clause).await?;
+            if needs_clause {
+                item = key_item(session, table, written).await?;
             }
         }
         if ty == PgType::Json {
@@ -67,14 +71,6 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
     }
     table.partition.scheme = Some(Arc::new(scheme));
     Ok(())
-}
-
-/// Adds `COLLATE "C"`, with a warning. Earlier releases accept such a key, because they ignore the collations of columns.
-fn by_bytes(session: &mut dyn Context, key: &Expr) -> Expr {
-    let text = "the bounds of the partitions are compared by their bytes, not in the collation of the key";
-    session.notice(Notice::warning(SqlState::WARNING, text).hint("Write COLLATE \"C\" after the key."));
-    let collation = QualifiedName::of(&["C"]);
-    Expr::new(ast::ExprKind::CollateClause { arg: Box::new(key.clone()), collation }, key.location)
 }
 
 /// Whether the key reads a column with the collation of a language, or names such a collation.
