@@ -38,6 +38,8 @@ async fn what_cannot_be_honored_is_refused_by_name() {
         "GRANT MAINTAIN ON t TO a",
         "ALTER SYSTEM SET archive_mode = on",
         "ALTER SYSTEM SET ssl = on",
+        "ALTER SYSTEM SET max_connections = 20",
+        "ALTER SYSTEM SET max_slot_wal_keep_size = '1GB'",
         "SELECT JSON_VALUE('1', '$')",
         "SELECT JSON_QUERY('1', '$' WITH WRAPPER)",
         "SELECT * FROM JSON_TABLE('[]', '$[*]' COLUMNS (a int PATH '$.a', b text)) j",

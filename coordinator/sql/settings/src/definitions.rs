@@ -97,7 +97,7 @@ pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
 pub const REFRESH_BEFORE_DROP: &str = "seriatim.refresh_before_drop";
 
 /// It takes the place of a database's locale.
-pub(super) const DEFAULT_COLLATION: &str = "seriatim.default_collation";
+pub const DEFAULT_COLLATION: &str = "seriatim.default_collation";
 
 /// `off`: sub-queries do not become joins.
 const UNNEST: &str = "seriatim.unnest";

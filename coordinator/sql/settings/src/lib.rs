@@ -21,8 +21,8 @@ mod versions;
 mod zone;
 
 pub use self::definitions::{
-    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, POSTGRES_VERSION, REFRESH_BEFORE_DROP, TIMESCALEDB_VERSION,
-    all_definitions,
+    DEFAULT_COLLATION, FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, NEW_SERIES_PER_HOUR, POSTGRES_VERSION, REFRESH_BEFORE_DROP,
+    TIMESCALEDB_VERSION, all_definitions,
 };
 pub use check::is_on;
 pub use roles::{role_of, stored_role};
@@ -146,6 +146,7 @@ impl Variables {
     /// session's settings would be too large.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let (key, value) = checked(name, value, self)?;
+        check_not_of_database(&key)?;
         if key == POSTGRES_VERSION || key == TIMESCALEDB_VERSION {
             let message = format!("parameter \"{key}\" cannot be set after connection start");
             return Err(Error::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, message)
@@ -287,6 +288,7 @@ impl Variables {
         };
         let context = match definition.kind {
             Kind::Fixed => "internal",
+            _ if definition.name == DEFAULT_COLLATION => "sighup",
             _ if [POSTGRES_VERSION, TIMESCALEDB_VERSION].contains(&definition.name) => "backend",
             _ if needs_superuser(definition.name) => "superuser",
             _ => "user",
@@ -392,9 +394,7 @@ pub fn reach_of(name: &str) -> Reach {
     match name {
         "role" | "session_authorization" | IDEMPOTENCY_KEY => Reach::Server,
         _ if definition(name).is_none_or(Definition::is_of_sessions) => Reach::Sessions,
-        "max_connections" | "shared_preload_libraries" | "log_checkpoints" | "log_autovacuum_min_duration" => {
-            Reach::Tuning
-        }
+        "shared_preload_libraries" | "log_checkpoints" | "log_autovacuum_min_duration" => Reach::Tuning,
         _ if name.starts_with("timescaledb.") || recorded::find(name).is_some_and(is_tuning) => Reach::Tuning,
         _ => Reach::Server,
     }
@@ -412,6 +412,18 @@ pub fn misspelled(name: &str) -> Option<Notice> {
         Notice::warning(SqlState::UNDEFINED_OBJECT, unknown(name).message)
             .hint("It has no effect. SHOW ALL lists the settings.")
     })
+}
+
+/// For a value that only a session, a routine or a role would get.
+///
+/// # Errors
+/// `55P02` for the default collation. All sessions must sort alike, or one could get past the checks and the indexes of another.
+pub fn check_not_of_database(name: &str) -> Result<()> {
+    if !name.eq_ignore_ascii_case(DEFAULT_COLLATION) {
+        return Ok(());
+    }
+    let message = format!("parameter \"{DEFAULT_COLLATION}\" is the same for all sessions of a database");
+    Err(Error::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, message).hint("Set it with ALTER DATABASE, or write COLLATE."))
 }
 
 /// Whether only superusers may set it.

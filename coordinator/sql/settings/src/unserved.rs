@@ -13,6 +13,7 @@ const UNSERVED: &[(&str, &[&str], &str)] = &[
     ("db_user_namespace", &["off"], "Roles belong to the whole cluster."),
     ("exit_on_error", &["off"], "An error never ends the session. In psql, set ON_ERROR_STOP."),
     ("idle_replication_slot_timeout", &["0"], "The flag --slot-age-max limits how far a slot may fall behind."),
+    ("max_slot_wal_keep_size", &["-1"], "The flag --slot-age-max limits how far a slot may fall behind."),
     ("oauth_validator_libraries", &[""], "Log in with a password or a certificate."),
     ("old_snapshot_threshold", &["-1"], "Use idle_in_transaction_session_timeout and statement_timeout."),
     ("output_plugin_libraries", &["pgoutput, test_decoding"], "These two plugins are built in, and there is no other."),

@@ -202,6 +202,9 @@ pub(crate) async fn store_setting(
         check_settable(name, is_superuser)?;
         if let Some(value) = &value {
             check_default(session, name, value)?;
+            if !matches!(scope, SettingScope::System | SettingScope::Database(_)) {
+                settings::check_not_of_database(name)?;
+            }
             if let Some(warning) = settings::misspelled(name) {
                 session.notice(warning);
             }

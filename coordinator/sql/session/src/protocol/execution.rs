@@ -98,6 +98,7 @@ impl Session {
     pub(super) async fn begin_statement(&mut self, prepared: &Prepared, parsed: &Parsed) -> Result<()> {
         if !kinds::leaves_failed_block(&parsed.statement) {
             self.txn.check_held_roles().await;
+            self.txn.follow_default_collation();
             // The rows of a load that was no COPY are still unchecked.
             self.check_staged().await?;
         }

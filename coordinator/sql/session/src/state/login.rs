@@ -152,6 +152,7 @@ fn first_variables(
             continue;
         }
         check_settable(&name, role.superuser)?;
+        settings::check_not_of_database(&name)?;
         start(&mut variables, &name, value)?;
         if name == ISOLATION {
             refused = None;

@@ -67,13 +67,13 @@ impl Binder<'_> {
         self.environment.catalog.default_collation().filter(|_| !self.collations.is_stored)
     }
 
-    /// Marks a stored condition within a statement, so that a session's default collation cannot change which rows pass it.
-    /// The mark is a COLLATE clause, which no other Boolean can have. The walk removes it again.
-    pub(crate) fn keeping_order(&self, mut condition: Expr) -> Expr {
-        if self.default_collation().is_some() {
-            condition.apply_collation(COLLATE, "C");
+    /// Marks a stored expression within a statement, so that a later default collation cannot change its value. The mark is a
+    /// COLLATE clause without a name. The walk removes it again.
+    pub(crate) fn keeping_order(&self, mut stored: Expr) -> Expr {
+        if self.default_collation().is_some() && stored.as_column().is_none() {
+            stored.apply_collation(COLLATE, "");
         }
-        condition
+        stored
     }
 
     fn derive_ctes(&mut self, with: &mut [Cte]) -> Result<()> {
@@ -247,16 +247,16 @@ impl Binder<'_> {
     }
 
     fn derive(&mut self, expr: &mut Expr) -> Result<Derivation> {
-        if expr.ty == PgType::Bool
-            && let Some((condition, _)) = expr.as_collation_call(COLLATE)
-        {
-            *expr = condition.clone();
-            let was_stored = std::mem::replace(&mut self.collations.is_stored, true);
-            let derived = self.derive(expr);
-            self.collations.is_stored = was_stored;
-            return derived;
-        }
-        let derived = self.derive_from_operands(expr)?;
+        let derived = match expr.as_collation_call(COLLATE) {
+            Some((stored, "")) => {
+                *expr = stored.clone();
+                let was_stored = std::mem::replace(&mut self.collations.is_stored, true);
+                let derived = self.derive(expr);
+                self.collations.is_stored = was_stored;
+                derived?
+            }
+            _ => self.derive_from_operands(expr)?,
+        };
         let derived = self.derivation_of_type(&expr.ty).unwrap_or(derived);
         Ok(match self.default_collation() {
             Some(default) => derived.or_default(default, &expr.ty),

@@ -28,7 +28,13 @@ pub fn add_grouped_column(
     }
     // The stored query may have COLLATE clauses.
     binder.collations.are_used = true;
+    // Its stored states were computed in its own order, so today's default collation is only for the new column.
+    let mut with_default = query.clone();
+    binder.collations.is_stored = true;
     binder.collate_query(&mut query)?;
+    binder.collations.is_stored = false;
+    binder.collate_query(&mut with_default)?;
+    take_added_parts(&mut query, with_default, &stored.query);
     let collation = binder.collations_of_columns(&query.columns).pop().flatten();
     let mut extended = store_query(query, environment.catalog)?;
     // A relation that is named by its id does not tell whether it was written with an alias.
@@ -40,6 +46,21 @@ pub fn add_grouped_column(
         }
     }
     Ok((extended, collation))
+}
+
+/// Replaces the last column, and the aggregates that `former` lacks, by those of another form of the same query.
+fn take_added_parts(query: &mut Query, other: Query, former: &Query) {
+    let (Body::Select(select), Body::Select(mut other), Body::Select(old)) =
+        (&mut query.body, other.body, &former.body)
+    else {
+        return;
+    };
+    let last = former.columns.len();
+    select.outputs[last] = other.outputs.swap_remove(last);
+    if let (Some(own), Some(other), Some(old)) = (&mut select.grouping, &mut other.grouping, &old.grouping) {
+        own.aggregates.truncate(old.aggregates.len());
+        own.aggregates.extend(other.aggregates.drain(old.aggregates.len()..));
+    }
 }
 
 impl Binder<'_> {

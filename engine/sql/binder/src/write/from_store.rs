@@ -100,8 +100,8 @@ impl Binder<'_> {
 
     /// Its query with the ids of this statement. Also one entry for each of [`StoredStatement::writes_in_with`], and one for itself.
     fn adopt_statement(&mut self, stored: &StoredStatement) -> Result<(Query, Vec<Option<Opened>>)> {
-        // The tree may have COLLATE clauses.
-        self.collations.are_used = true;
+        // The tree may have COLLATE clauses, and has the keys of the default collation that it was bound with.
+        (self.collations.are_used, self.collations.is_stored) = (true, true);
         let mut values = stored.inputs.iter().map(|input| self.input(input)).collect::<Result<Vec<_>>>()?;
         let (mut query, mut targets) = (stored.query.query.clone(), Vec::new());
         for (at, write) in stored.writes_in_with.iter().chain([&stored.write]).enumerate() {

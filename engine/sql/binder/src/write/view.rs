@@ -109,12 +109,14 @@ impl Binder<'_> {
             self.adopt(&mut expr, Reader::OwnerOf(layer.id), &|at| below.get(at).map(|column| column.value.clone()))?;
             Ok::<_, Error>(expr)
         };
-        let (mut columns, mut settable) = (Vec::new(), Vec::new());
+        let (mut values, mut settable) = (Vec::new(), Vec::new());
         for (column, output) in layer.view.query.query.columns.iter().zip(&view.select.outputs) {
-            columns.push(Rc::new(NamedColumn::new(column.name.clone(), over_table(&output.value)?)));
+            values.push((column.name.clone(), over_table(&output.value)?));
             settable.push((column.name.clone(), position(&output.value).and_then(|at| target.settable[at].1)));
         }
         let condition = view.select.filter.as_ref().map(over_table).transpose()?;
+        let column = |(name, value): (String, Expr)| Rc::new(NamedColumn::new(name, self.keeping_order(value)));
+        let columns = values.into_iter().map(column).collect::<Vec<_>>();
         // A view's column has the default of its domain, which comes before that of the table's column.
         for at in settable.iter().filter_map(|(_, at)| *at) {
             let column = &mut target.table.columns[at];

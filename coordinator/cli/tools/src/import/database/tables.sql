@@ -5,7 +5,7 @@
 SELECT 'collation of the database', NULL, ARRAY['DO ' || quote_literal(format(
     'BEGIN IF coalesce(pg_catalog.current_setting(%1$L, true), ''default'') = %2$L THEN RETURN; END IF; '
     || 'IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname !~ %3$L AND tablename !~ %4$L) THEN RAISE %5$L; END IF; '
-    || 'ALTER DATABASE %6$I SET %1$s = %2$L; SET %1$s = %2$L; END',
+    || 'ALTER DATABASE %6$I SET %1$s = %2$L; END',
     'seriatim.default_collation', name, '^(pg_|_timescaledb_|information_schema$)', '^seriatim_imports',
     format('there are tables here already, so its other texts keep their order; ALTER DATABASE can set seriatim.default_collation to %s', name),
     (TABLE target)))], NULL

@@ -25,13 +25,13 @@ use proto::{Error, Result, Shortcuts, SqlState};
 use resources::Spool;
 use rights::MergedCatalog;
 use service::{Author, Startup};
-use settings::Variables;
+use settings::{DEFAULT_COLLATION, Variables};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use temporary::Temporary;
 use tokio::sync::Mutex;
-use types::TimeContext;
+use types::{Collation, TimeContext};
 
 /// The open transaction. ServerState with a COPY's sink, which outlives the statement's `execute`; never held by two at once.
 pub type SharedTransaction = Arc<Mutex<Transaction>>;
@@ -246,6 +246,20 @@ impl TransactionState {
             settings.aggregates = AggregateUse::Off;
         }
         settings
+    }
+
+    /// Before a statement. A session that kept the former default collation would sort otherwise than the later ones.
+    pub fn follow_default_collation(&mut self) {
+        let catalog = self.cluster.catalog();
+        let Ok(database) = catalog.database(&self.database) else { return };
+        let mut stored = database.settings.iter().chain(catalog.settings());
+        let written = match stored.find(|(name, _)| name.eq_ignore_ascii_case(DEFAULT_COLLATION)) {
+            Some((_, value)) => Some(value.clone()),
+            None if self.variables.settings().default_collation.is_none() => return,
+            None => self.server.options.configuration.setting(DEFAULT_COLLATION),
+        };
+        let collation = written.as_deref().and_then(Collation::named);
+        self.variables.set_base(DEFAULT_COLLATION, collation.map_or("default", Collation::name));
     }
 
     pub fn shortcuts(&self) -> Shortcuts {
