@@ -106,3 +106,23 @@ async fn the_status_reports_jobs_that_wait_for_a_place_or_for_their_last_run() {
     session.run("SELECT pg_advisory_unlock(1)").await;
     until_true("none is overdue", async || overdue().is_empty()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn stopped_background_workers_drop_no_chunks_until_they_are_started() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE DATABASE other").await;
+    let other = crate::cluster::connect(&cluster.config("other")).await.unwrap();
+    session.run("BEGIN; SELECT _timescaledb_functions.stop_background_workers(); ROLLBACK").await;
+    for session in [&session, &other] {
+        session.run("CREATE TABLE t (time timestamptz NOT NULL); SELECT create_hypertable('t', 'time')").await;
+        session.run("INSERT INTO t VALUES ('2001-01-01')").await;
+        session.run("SELECT add_retention_policy('t', interval '1 year')").await;
+    }
+    // The later policy of the other database shows that the scheduler has seen the first.
+    until(&other, "SELECT count(*) FROM t", &["0"]).await;
+    assert_eq!(session.number("SELECT count(*) FROM timescaledb_information.job_history").await, 0);
+    assert_eq!(session.number("SELECT count(*) FROM t").await, 1);
+    session.run("SELECT _timescaledb_functions.start_background_workers()").await;
+    until(&session, "SELECT count(*) FROM t", &["0"]).await;
+}

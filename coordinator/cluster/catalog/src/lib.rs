@@ -43,6 +43,7 @@ pub mod row_security;
 mod schema;
 pub mod search_path;
 mod state;
+mod stopped_jobs;
 pub mod temporary;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]

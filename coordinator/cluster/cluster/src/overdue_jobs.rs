@@ -17,6 +17,9 @@ pub struct OverdueJob {
     pub late_seconds: f64,
     /// Whether it waits for its own last run. Otherwise it waits for a place.
     pub is_running: bool,
+    /// It waits for neither, but for `start_background_workers`.
+    #[serde(default)]
+    pub is_stopped: bool,
 }
 
 impl OverdueJobs {
@@ -31,6 +34,7 @@ impl OverdueJobs {
             purpose: catalog.job_purpose(job),
             late_seconds: late_us as f64 / 1e6,
             is_running,
+            is_stopped: catalog.is_stopped(job),
         });
     }
 }
@@ -38,6 +42,16 @@ impl OverdueJobs {
 impl OverdueJob {
     pub fn problem(&self) -> Problem {
         let OverdueJob { id, database, purpose, .. } = self;
+        if self.is_stopped {
+            return Problem {
+                severity: Health::Warning,
+                message: format!(
+                    "job {id} ({purpose}) is overdue by {}, because its database's jobs are stopped",
+                    age(self.late_seconds)
+                ),
+                remedy: format!("Run SELECT _timescaledb_functions.start_background_workers() in database {database}."),
+            };
+        }
         let (cause, runs) = match self.is_running {
             true => ("its last run has not ended", "that run"),
             false => ("other jobs have taken its owner's places", "their runs"),

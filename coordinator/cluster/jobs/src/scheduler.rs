@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-/// How late a job may start, if it has a place. The run of a deleted job ends as soon.
+/// How late a job may start, if it has a place. The run of a deleted or stopped job ends as soon.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The record that a run has ended well just now.
@@ -61,8 +61,9 @@ impl Scheduler {
             };
             let catalog = self.cluster.catalog();
             if let Some(due) = &due {
-                places.queue(&catalog, due);
-                running.values().filter(|(job, _)| catalog.job(*job).is_none()).for_each(|(_, task)| task.abort());
+                let may_run = |id: u32| catalog.job(id).is_some_and(|job| !catalog.is_stopped(job));
+                places.queue(&catalog, &due.iter().copied().filter(|id| may_run(*id)).collect::<Vec<_>>());
+                running.values().filter(|(job, _)| !may_run(*job)).for_each(|(_, task)| task.abort());
             }
             while let Some(job) = places.admit() {
                 let scheduler = self.clone();
@@ -91,7 +92,7 @@ impl Scheduler {
         let (Some(job), mut history) = (catalog.job(id), History::of(&catalog, id).unwrap_or_default()) else { return };
         let outcome = if history.running() {
             Err(Error::new(SqlState::INTERNAL_ERROR, "job crash detected, see server logs"))
-        } else if job.scheduled {
+        } else if job.scheduled && !catalog.is_stopped(job) {
             history.start(self.clock.now_us());
             self.run_once(job, &history).await
         } else {

@@ -314,15 +314,22 @@ fn object(config: &str) -> Result<serde_json::Map<String, serde_json::Value>> {
     serde_json::from_str(config).map_err(invalid)
 }
 
-/// Migrations call this before they change what a job uses. One scheduler serves all databases, so it reports that nothing was stopped.
+/// Migrations call this before they change what a job uses.
 pub fn stop_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("stop background workers")?;
-    let warning = Notice::warning(SqlState::WARNING, "the scheduler cannot be stopped, so jobs keep running");
-    host.notice(warning.hint("Pause a job with alter_job(job_id, scheduled => false)."));
-    Ok(vec![vec![Value::Bool(false)]])
+    host.session.cluster().catalog().check_version(proto::version::WIRE.current, "stopping background workers")?;
+    set_stopped(host, true)
 }
 
 pub fn start_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("start background workers")?;
+    set_stopped(host, false)
+}
+
+/// As in TimescaleDB, this does not wait for the commit, because a migration stops and starts the jobs in one transaction.
+fn set_stopped(host: &mut Host<'_>, is_stopped: bool) -> Result<Vec<Row>> {
+    host.session.check_writable("stopping or starting background workers")?;
+    let (cluster, database) = (Arc::clone(host.session.cluster()), host.session.database().to_owned());
+    wait(cluster.change(vec![CatalogChange::stopping_jobs(database, is_stopped)]))?;
     Ok(vec![vec![Value::Bool(true)]])
 }
