@@ -16,7 +16,7 @@ use crate::type_names::column_type;
 use crate::{Context, partition, sequence};
 use catalog::{CatalogChange, CatalogState, SequenceDef, temporary};
 use definitions::{ColumnDef, TableDef};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
+use proto::{ColumnId, Error, Result, TableId};
 use service::{Notice, Outcome};
 use syntax::ast::{CreateStmt, OnCommitAction, QualifiedName, Statement, TableElement};
 use tree::DomainRef;
@@ -70,11 +70,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateStmt) -> Result<Ou
         (columns, filling) = (columns_of_query(create, &output)?, rows);
         for (at, column) in columns.iter_mut().enumerate() {
             column.domain = column_domain::recorded(&catalog, None, false);
+            // It would be stored as a text, and be sorted and compared as one.
             if matches!(column.ty.innermost().0, PgType::Record) {
-                let text =
-                    format!("column \"{}\" stores rows as texts, and sorts and compares them as texts", column.name);
-                let hint = "Cast them to a composite type or to their table's type, as in t::t.";
-                session.notice(Notice::warning(SqlState::WARNING, text).hint(hint));
+                return Err(invalid_table(format!("column \"{}\" has pseudo-type record", column.name))
+                    .hint("Cast the row to a composite type or to its table's type, as in t::t."));
             }
             column.collation = output.get(at).and_then(|own| own.collation);
         }
