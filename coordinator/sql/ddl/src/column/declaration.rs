@@ -24,6 +24,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
     let domain = domain_of(session, catalog, &ast.type_name);
     let ty = serial_type(&ast.type_name).or_else(|| domain.map(|domain| domain.ty.clone()));
     let name = checked_name(ast.name.folded())?;
+    check_consistent(ast, &name)?;
     let ty = ty.map_or_else(|| base_type(session, catalog, &ast.type_name), Ok);
     let mut column = ColumnDef::new(id, &name, ty.map_err(|error| ast.type_name.name.location().mark(error))?);
     column.domain = column_domain::recorded(catalog, declared_domain(session, catalog, &ast.type_name), true);
@@ -46,6 +47,19 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
         }
     }
     Ok(column)
+}
+
+/// # Errors
+/// `42601` for clauses of which only one could be obeyed.
+fn check_consistent(ast: &ast::ColumnDef, name: &str) -> Result<()> {
+    let count = |is_one: fn(&ConstrType) -> bool| ast.constraints.iter().filter(|own| is_one(&own.kind)).count();
+    if count(|kind| matches!(kind, ConstrType::Null)) > 0 && count(|kind| matches!(kind, ConstrType::NotNull(_))) > 0 {
+        return Err(syntax_error(format!("conflicting NULL/NOT NULL declarations for column \"{name}\"")));
+    }
+    if count(|kind| matches!(kind, ConstrType::Default(_))) > 1 {
+        return Err(syntax_error(format!("multiple default values specified for column \"{name}\"")));
+    }
+    Ok(())
 }
 
 /// Binds the defaults and the generating expressions of the table's columns that `written` declares.
