@@ -1,6 +1,6 @@
 //! Statements that are long, or that grow while they are planned: each is answered, refused or stopped, and the server lives.
 
-use crate::cluster::{Cluster, Session, Shape};
+use crate::cluster::{Cluster, Session, Shape, until_true};
 
 fn list(count: usize, item: impl Fn(usize) -> String) -> String {
     (0..count).map(item).collect::<Vec<_>>().join(",")
@@ -123,4 +123,22 @@ async fn idle_prepared_statements_hold_none_of_the_budget() {
         prepared.push(session.client.prepare(&sql).await.unwrap());
     }
     assert_eq!(session.client.query_one(&prepared[0], &[]).await.unwrap().get::<_, i32>(0), 1);
+}
+
+/// The danger: the call goes on for many minutes, on a thread that other roles need.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_search_for_similar_words_ends_with_its_statement() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let words = "SELECT string_agg(md5(n::text), ' ') AS a, string_agg(md5((-n)::text), ' ') AS b";
+    session.run(&format!("CREATE EXTENSION pg_trgm; CREATE TABLE t AS {words} FROM generate_series(1, 6000) n")).await;
+    session.run("SET statement_timeout = '1s'").await;
+    assert_eq!(session.code("SELECT word_similarity(a, b) FROM t").await, "57014");
+    session.run("RESET statement_timeout").await;
+    until_true("the server rests", async || {
+        let before = cluster.processor_time();
+        session.run("SELECT pg_sleep(0.3)").await;
+        cluster.processor_time() - before < std::time::Duration::from_millis(60)
+    })
+    .await;
 }

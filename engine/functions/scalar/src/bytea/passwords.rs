@@ -57,7 +57,7 @@ fn hashes(call: &Call) -> Result<ArrayRef> {
 
 /// `salt` is a result of `gen_salt` or of this function.
 fn hash((password, salt): (&str, &str)) -> proto::Result<String> {
-    resources::interrupt::check()?;
+    proto::budget::allowance::checkpoint();
     let (cost, salt) =
         parse(salt.strip_prefix("$2a$").ok_or_else(other_algorithm)?).ok_or_else(|| invalid("invalid salt"))?;
     if cost > COST_MAX {

@@ -9,9 +9,8 @@ use crate::types::{BOOL, FLOAT4, TEXT, text_array};
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Float32Array, ListBuilder, StringBuilder};
 use patterns::regexp::is_alphanumeric;
 use proto::Result;
-use proto::budget::{Charge, PATTERNS};
+use proto::budget::{Charge, PATTERNS, allowance};
 use proto::letter_case::small;
-use resources::interrupt;
 use std::sync::Arc;
 
 /// What the work on a text takes for each of its bytes. Short texts are not counted.
@@ -21,18 +20,18 @@ const UNCOUNTED_BYTES_MAX: usize = 4096;
 pub(crate) fn functions() -> Vec<Function> {
     vec![
         by_row!("similarity", |a: Text, b: Text| -> f32 { a.similarity(b) }),
-        by_row!("word_similarity", |a: Text, b: Text| -> f32 { a.within(b, Extent::Trigrams)? }),
-        by_row!("strict_word_similarity", |a: Text, b: Text| -> f32 { a.within(b, Extent::Words)? }),
+        by_row!("word_similarity", |a: Text, b: Text| -> f32 { a.within(b, Extent::Trigrams) }),
+        by_row!("strict_word_similarity", |a: Text, b: Text| -> f32 { a.within(b, Extent::Words) }),
         by_row!("similarity_dist", |a: Text, b: Text| -> f32 { 1.0 - a.similarity(b) }),
-        by_row!("word_similarity_dist", |a: Text, b: Text| -> f32 { 1.0 - a.within(b, Extent::Trigrams)? }),
-        by_row!("strict_word_similarity_dist", |a: Text, b: Text| -> f32 { 1.0 - a.within(b, Extent::Words)? }),
+        by_row!("word_similarity_dist", |a: Text, b: Text| -> f32 { 1.0 - a.within(b, Extent::Trigrams) }),
+        by_row!("strict_word_similarity_dist", |a: Text, b: Text| -> f32 { 1.0 - a.within(b, Extent::Words) }),
         by_row!("similarity_op", call, |a: Text, b: Text| -> bool { reaches(call, 0, a.similarity(b)) }).stable(),
         by_row!("word_similarity_op", call, |a: Text, b: Text| -> bool {
-            reaches(call, 1, a.within(b, Extent::Trigrams)?)
+            reaches(call, 1, a.within(b, Extent::Trigrams))
         })
         .stable(),
         by_row!("strict_word_similarity_op", call, |a: Text, b: Text| -> bool {
-            reaches(call, 2, a.within(b, Extent::Words)?)
+            reaches(call, 2, a.within(b, Extent::Words))
         })
         .stable(),
         Function::fixed("similar_to_any", [TEXT, text_array()], BOOL, |call| quantified(call, true)).stable(),
@@ -126,15 +125,15 @@ impl Text {
 
     /// The greatest similarity to a part of `other`. As in PostgreSQL, the search is greedy: the best part that ends at one place
     /// never begins before the best part that ended earlier.
-    fn within(&self, other: &Text, extent: Extent) -> Result<f32> {
+    fn within(&self, other: &Text, extent: Extent) -> f32 {
         let is_shared = other.set.iter().map(|trigram| self.has(*trigram)).collect::<Vec<_>>();
         let ranks = other.sequence.iter().map(|(own, _)| other.set.partition_point(|it| it < own)).collect::<Vec<_>>();
         let is_border = |at: usize| other.sequence.get(at).is_none_or(|(_, is_first)| *is_first);
         let may_end = |at: &usize| if extent == Extent::Words { is_border(at + 1) } else { is_shared[ranks[*at]] };
         let (mut counted_for, mut start, mut greatest) = (vec![usize::MAX; is_shared.len()], 0, 0.0_f32);
         for end in (0..ranks.len()).filter(may_end) {
-            if end - start > UNCOUNTED_BYTES_MAX {
-                interrupt::check()?;
+            if ranks.len() > UNCOUNTED_BYTES_MAX {
+                allowance::checkpoint();
             }
             let (mut shared_count, mut count, mut best) = (0, 0, 0.0);
             for (at, rank) in ranks[..=end].iter().copied().enumerate().skip(start).rev() {
@@ -148,7 +147,7 @@ impl Text {
             }
             greatest = greatest.max(best);
         }
-        Ok(greatest)
+        greatest
     }
 }
 

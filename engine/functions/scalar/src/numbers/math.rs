@@ -260,7 +260,7 @@ fn power(call: &Call) -> Result<ArrayRef> {
 fn factorial(number: &Numeric) -> Result<Numeric, Error> {
     /// The next factorial has more digits than a `numeric`.
     const NUMBER_MAX: i128 = 32_177;
-    resources::interrupt::check()?;
+    proto::budget::allowance::checkpoint();
     match number.to_i128() {
         Some(..0) => {
             Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "factorial of a negative number is undefined"))

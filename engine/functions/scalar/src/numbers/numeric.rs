@@ -169,7 +169,7 @@ fn gcd(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
     let Some((left_scale, right_scale)) = left.scale().zip(right.scale()) else { return Ok(Numeric::NaN) };
     let (mut a, mut b) = (left.abs(), right.abs());
     while b.signum() != 0 {
-        resources::interrupt::check()?;
+        proto::budget::allowance::checkpoint();
         let rest = a.modulo(&b)?;
         a = std::mem::replace(&mut b, rest);
     }
