@@ -31,11 +31,16 @@ pub async fn give_up(session: &mut dyn Context, roles: &[Ident], to: Option<&Ide
             return Err(no_privilege(text));
         }
     }
+    let mut schemas = Vec::new();
     for role in roles {
         match to {
             Some(to) => reassign(session, role, to).await?,
-            None => drop_owned(session, role, cascade).await?,
+            None => schemas.extend(drop_owned(session, role, cascade).await?),
         }
+    }
+    // One role's schema may have held the objects of another.
+    for name in schemas {
+        database::drop_schema(session, &name, true, cascade).await?;
     }
     done(command)
 }
@@ -93,8 +98,8 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
     Ok(changes)
 }
 
-/// What the role owns in this database, and what it was granted there.
-async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
+/// What the role owns in this database, and what it was granted there. Returns its schemas, which are still to be dropped.
+async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<Vec<String>> {
     let database = session.database().to_owned();
     let before = session.catalog().await;
     let is_own = |own: &&std::sync::Arc<FunctionDef>| own.database == database && own.owner == role;
@@ -136,10 +141,7 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
         session.change(change).await?;
     }
     extension::drop_owned(session, role, cascade).await?;
-    for name in schemas {
-        database::drop_schema(session, &name, true, cascade).await?;
-    }
-    Ok(())
+    Ok(schemas)
 }
 
 /// Views before what they read. Without a kind it is a sequence.
