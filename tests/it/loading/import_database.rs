@@ -224,7 +224,7 @@ async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
     let (ahead, _) = said.split_once("public.rooms: 8 rows").expect(&said);
     for line in [
         "public.hourly: 17280 rows from 2024-08-30 00:00:00+00 to 2024-11-27 23:00:00+00 will be copied",
-        "public.hundreds: 1 row at 300 may change",
+        "public.hundreds: 1 row at 300 will be computed again",
         "left out: history of public.unnamed",
         "will be left out: view public.products",
     ] {
@@ -254,7 +254,7 @@ async fn aggregates_keep_the_buckets_whose_rows_are_gone() {
     sides.source.run("DROP MATERIALIZED VIEW products").await;
     sides.source.run("DROP AGGREGATE product(integer)").await;
     let (_, said) = sides.import(&[]);
-    assert!(said.contains("rows of history: 17280") && !said.contains("same command"), "{said}");
+    assert!(said.contains("rows copied: 17280") && !said.contains("same command"), "{said}");
     sides.target.run("SELECT drop_chunks('power', older_than => timestamptz '2024-12-15')").await;
     sides.agree(&questions).await;
 
@@ -285,9 +285,7 @@ async fn aggregates_keep_the_buckets_whose_function_gives_other_results() {
     ] {
         sides.source.run(statement).await;
     }
-    let (_, said) = sides.import(&[]);
-    for line in ["its query no longer gives them", "1 row at 2025-01-08 00:00:00+00 may change"] {
-        assert!(said.contains(line), "{line}: {said}");
-    }
-    assert_eq!(sides.target.lines("SELECT cost FROM bill ORDER BY day").await, ["20", "40", "150"]);
+    let (done, said) = sides.import(&[]);
+    assert!(done && said.contains("because joined tables or functions may have changed"), "{said}");
+    sides.agree(&["TABLE bill ORDER BY day"]).await;
 }

@@ -40,10 +40,11 @@ CREATE AGGREGATE product(integer) (sfunc = int4_accum, stype = internal, finalfu
 CREATE MATERIALIZED VIEW products WITH (timescaledb.continuous) AS SELECT time_bucket(5, n), product(price) FROM ticks GROUP BY 1;
 DELETE FROM ticks WHERE n < 130 OR n = 90000;
 INSERT INTO ticks VALUES (350, 9);
--- One customer's old rows were deleted. The sums show that, and the means do not.
+-- One customer's rows were deleted before the window of the policies.
 CREATE TABLE sales (day date NOT NULL, customer integer);
 SELECT create_hypertable('sales', 'day', chunk_time_interval => interval '100 days');
 INSERT INTO sales SELECT date '2024-01-01' + n / 2, 1 + n % 2 FROM generate_series(0, 79) n;
 CREATE MATERIALIZED VIEW means WITH (timescaledb.continuous) AS SELECT time_bucket('1 week', day), avg(customer) FROM sales GROUP BY 1;
 CREATE MATERIALIZED VIEW sums WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', day), sum(customer) FROM sales GROUP BY 1;
+SELECT add_continuous_aggregate_policy(name, interval '30 days', NULL, '1 day') FROM unnest('{means, sums}'::regclass[]) AS name;
 DELETE FROM sales WHERE customer = 2 AND day < '2024-01-18';

@@ -286,6 +286,36 @@ async fn an_aggregate_stores_only_what_its_owner_sees() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn an_aggregate_shows_what_the_next_run_of_its_policy_will() {
+    run("scheduled.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn without_a_policy_corrections_count_and_no_stored_row_is_lost() {
+    run("unscheduled.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn new_prices_reach_only_the_buckets_that_the_source_would_refresh() {
+    run("prices.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn a_change_climbs_only_as_far_as_the_windows_of_nested_aggregates_let_it() {
+    run("nested.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn slices_that_are_copied_again_leave_the_buckets_as_at_the_source() {
+    run("followed_buckets.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn routines_are_there_for_the_rows_that_name_them() {
     run("routines.sql").await;

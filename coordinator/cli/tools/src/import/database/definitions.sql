@@ -62,7 +62,12 @@ FROM _timescaledb_catalog.dimension d JOIN _timescaledb_catalog.hypertable h ON 
 WHERE integer_now_func IS NOT NULL ORDER BY 1;
 
 -- step: continuous aggregates, vital, tracked, timescaledb
-SELECT format('view %s', c.name), c.name, ARRAY[
+-- The days and months of a bucket's offset are counted in the time zone in which the source's jobs run.
+SELECT format('view %s', c.name), c.name, ARRAY(
+    SELECT format('SET LOCAL TimeZone = %L', reset_val)
+    FROM pg_settings, _timescaledb_catalog.continuous_agg JOIN _timescaledb_catalog.continuous_aggs_bucket_function f USING (mat_hypertable_id)
+    WHERE pg_settings.name = 'TimeZone' AND (user_view_schema, user_view_name) = (view_schema, view_name)
+        AND to_jsonb(f) ->> 'bucket_offset' ~ 'day|mon|year') || ARRAY[
     format('CREATE MATERIALIZED VIEW %s (%s) WITH (timescaledb.continuous, timescaledb.materialized_only = %s) AS %s WITH NO DATA',
         c.name, (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
         materialized_only::text, rtrim(view_definition, ';')), format('REVOKE ALL ON TABLE %s FROM ', c.name)]

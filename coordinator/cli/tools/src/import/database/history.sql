@@ -1,81 +1,144 @@
--- Finds the stored buckets of one continuous aggregate that its input no longer gives. `aggregates.rs` fills in what stands in braces.
+-- Decides how each bucket of one continuous aggregate arrives. `history.rs` describes the verdicts, and fills in what stands in braces.
 --
--- A bucket that differs from its query has either lost rows, and must be copied, or waits for a refresh, and is better computed again.
--- TimescaleDB does not record which. So all that differ are copied up to the last one that shows a loss. Times are in the units of
--- the invalidation logs.
-WITH stored AS (
-    SELECT {bucket} AS bucket, count(*) AS groups, sum({count}::numeric) AS counted, sum(abs({weight}::float8)) AS weight,
-        sum(hashtextextended(ROW({columns})::text, 0)) AS digest
+-- The source's next refresh computes the buckets that are in its invalidation logs and in the window of a policy, and leaves all others
+-- as they are. The query runs only to find the buckets that need no copy, because computing them gives the same rows.
+--
+-- Times are in the units of the invalidation logs. $1 is the current time. $2 and $3 are the starts and the ends of the buckets that
+-- will change in the aggregate below this one.
+WITH now AS (SELECT $1::bigint),
+stored AS MATERIALIZED (
+    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({columns})::text, 0)) AS digest,
+        sum(hashtextextended(ROW({repeatable})::text, 0)) AS repeatable, sum({magnitude}) AS magnitude
     FROM {stored} AS rows GROUP BY 1),
-computed AS (
-    SELECT {bucket} AS bucket, count(*) AS groups, sum({count}::numeric) AS counted, sum(abs({weight}::float8)) AS weight,
-        sum(hashtextextended(ROW({columns})::text, 0)) AS digest
-    FROM {computed} AS rows GROUP BY 1),
-invalidated (low, high) AS MATERIALIZED (
+computed AS MATERIALIZED (
+    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({columns})::text, 0)) AS digest,
+        sum(hashtextextended(ROW({repeatable})::text, 0)) AS repeatable, sum({magnitude}) AS magnitude
+    FROM {computed} AS rows WHERE {is_compared} GROUP BY 1),
+-- Without the query, the input tells which buckets have rows. The aggregate below may get its rows only with its own next refresh.
+occupied (bucket) AS ({input_buckets} WHERE NOT {is_compared}),
+expected (bucket) AS ({hypertable_buckets} WHERE cardinality($2::bigint[]) > 0),
+buckets AS MATERIALIZED (
+    SELECT bucket, start::bigint, least(greatest({finish}, start + 1), 9e18)::bigint AS finish, coalesce(s.groups, 0) AS groups,
+        c.groups IS NULL AND o.bucket IS NULL AS is_empty, coalesce(c.groups < s.groups, false) AS has_fewer,
+        s.digest IS DISTINCT FROM c.digest AS differs,
+        s.repeatable IS DISTINCT FROM c.repeatable OR (s.magnitude <> c.magnitude
+            AND abs(s.magnitude - c.magnitude) > {tolerance} * (1 + least(s.magnitude, c.magnitude))) IS TRUE AS differs_clearly
+    FROM stored s FULL JOIN computed c USING (bucket) FULL JOIN occupied o USING (bucket) FULL JOIN expected USING (bucket),
+        LATERAL (SELECT {start}) AS own (start)
+    WHERE abs(start) < 9e18),
+-- All windows of its policies, and what lies between them. A paused policy counts, because jobs are often paused for the move.
+policies AS MATERIALIZED (
+    SELECT count(*) > 0 AS has_policy,
+        min((SELECT coalesce({time_before}, -1e19) FROM (SELECT config ->> 'start_offset') AS own (span))) AS window_start,
+        max((SELECT coalesce({time_before}, 1e19) FROM (SELECT config ->> 'end_offset') AS own (span))) AS window_end
+    FROM timescaledb_information.jobs WHERE proc_name = 'policy_refresh_continuous_aggregate' AND config ->> 'mat_hypertable_id' = '{own_id}'),
+-- The hypertable's log has the exact times of changed rows and dropped chunks. A refresh moves its entries to the log of each aggregate,
+-- where they are widened to buckets and joined. Both include the end of a range.
+exact_log (low, high) AS MATERIALIZED (
+    SELECT lowest_modified_value, greatest_modified_value FROM _timescaledb_catalog.continuous_aggs_hypertable_invalidation_log
+    WHERE hypertable_id = {input_id}),
+widened_log (low, high) AS (
     SELECT lowest_modified_value, greatest_modified_value FROM _timescaledb_catalog.continuous_aggs_materialization_invalidation_log
     WHERE materialization_id = {own_id}
     UNION ALL
-    SELECT lowest_modified_value, greatest_modified_value FROM _timescaledb_catalog.continuous_aggs_hypertable_invalidation_log
-    WHERE hypertable_id = {input_id}),
-chunks (low, high) AS (
-    SELECT DISTINCT coalesce(range_start_integer, extract(epoch FROM range_start) * 1e6),
-        coalesce(range_end_integer, extract(epoch FROM range_end) * 1e6)
+    SELECT lowest_modified_value, greatest_modified_value FROM {pending} WHERE materialization_id = {own_id}
+    UNION ALL
+    -- A multi-node source has its logs on the data nodes, so any bucket may be in them.
+    SELECT -9e18, 9e18 WHERE {is_distributed}),
+chunks (low, high, created) AS MATERIALIZED (
+    SELECT coalesce(range_start_integer, (extract(epoch FROM range_start) * 1e6)::numeric, -1e19),
+        coalesce(range_end_integer, (extract(epoch FROM range_end) * 1e6)::numeric, 1e19),
+        min(to_regclass(format('%I.%I', chunk_schema, chunk_name))::oid::bigint)
     FROM timescaledb_information.chunks JOIN _timescaledb_catalog.hypertable h
         ON (schema_name, table_name) = (hypertable_schema, hypertable_name)
-    WHERE h.id = {input_id}),
--- Where the input has no rows: before its first, and between its chunks.
-gaps (low, high) AS MATERIALIZED (
-    SELECT -1e19, coalesce((SELECT ({first_time})::numeric FROM {input} LIMIT 1), min(low), 1e19) FROM chunks
-    UNION ALL
-    SELECT * FROM (SELECT max(high) OVER w, lead(low) OVER w FROM chunks WINDOW w AS (ORDER BY low)) AS pairs (low, high) WHERE low < high),
--- Buckets beyond the input's last row say nothing about earlier ones. They may come from a deleted row with a wrong, far later time.
-compared AS (
-    SELECT bucket, start, start - lag(start) OVER (ORDER BY bucket) AS distance, s.groups, bucket = newest AS is_newest,
-        (bucket <= newest) IS NOT TRUE AS is_beyond, s.digest IS DISTINCT FROM c.digest OR NOT {is_compared} AS differs,
-        (c.groups IS NULL OR lead(start) OVER (ORDER BY bucket) <= (SELECT min(high) FROM gaps) AND NOT {is_compared}) IS TRUE AS is_gone,
-        c.groups < s.groups OR c.counted < s.counted AS has_shrunk,
-        c.weight < 0.9999 * s.weight OR start <= {lost_until} AS is_suspect,
-        c.counted > s.counted OR (bucket = newest AND c.weight > s.weight) AS has_grown
-    FROM stored s FULL JOIN computed c USING (bucket), LATERAL (SELECT ({start})::numeric) AS own (start),
-        (SELECT max(bucket) FROM stored WHERE bucket <= (SELECT max(bucket) FROM computed)) AS last (newest)
-    WHERE (bucket <= newest OR s.groups > 0) AND abs(start) < 1e19),
--- Months differ in length by up to a ninth. If there is only one bucket, it has all rows.
-bounded AS (
-    SELECT *, coalesce(CASE WHEN lead(distance) OVER w < 1.12 * width THEN lead(start) OVER w END, start + width,
-        greatest(start + 1, (SELECT max(high) FROM chunks))) AS finish
-    FROM compared, (SELECT min(distance) FROM compared) AS shortest (width) WINDOW w AS (ORDER BY bucket)),
--- Sums of floats also differ when their rows are only read in another order. Such a bucket has not been invalidated.
-placed AS (
-    SELECT *, bool_or(is_gone AND NOT is_beyond) OVER (ORDER BY bucket ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) AS is_beside_gone,
-        differs AND NOT is_gone AND groups IS NOT NULL
-            AND EXISTS (SELECT FROM invalidated WHERE low < finish AND high >= start) AS has_changed
-    FROM bounded),
--- The newest bucket may still get rows, which would not count once it is copied. A few deleted rows are no reason for that.
+    WHERE h.id = {input_id} GROUP BY 1, 2),
+ranges (kind, low, high) AS (
+    SELECT 'exact', low, high + 1.0 FROM exact_log
+    UNION ALL SELECT 'widened', low, high + 1.0 FROM widened_log
+    UNION ALL SELECT 'lower', * FROM unnest($2::bigint[], $3::bigint[])
+    UNION ALL SELECT 'chunks', low, high FROM chunks),
+-- Each kind becomes a sorted array of the times at which it begins and ends. `width_bucket` searches that for the *slot* of a time,
+-- which is odd within a range and even in a gap.
+bounds AS MATERIALIZED (
+    SELECT kind, array_agg(least(greatest(time, -9e18), 9e18)::bigint ORDER BY time) AS times
+    FROM (SELECT kind, time, sum(sum(step)) OVER (PARTITION BY kind ORDER BY time) AS depth, sum(step) AS change
+        FROM ranges, LATERAL (VALUES (low, 1), (high, -1)) AS ends (time, step) GROUP BY kind, time) AS steps
+    WHERE (depth > 0) <> (depth - change > 0) GROUP BY kind),
+slots AS MATERIALIZED (SELECT coalesce((SELECT times FROM bounds WHERE kind = 'chunks'), ARRAY[]::bigint[]) AS times),
+placed AS MATERIALIZED (
+    SELECT *, width_bucket(start, (TABLE slots)) AS first_slot, width_bucket(finish - 1, (TABLE slots)) AS last_slot, ARRAY(
+        SELECT kind FROM bounds WHERE width_bucket(start, times) % 2 = 1 OR width_bucket(start, times) < width_bucket(finish - 1, times)) AS kinds
+    FROM buckets),
+-- A gap between chunks may never have had any. It had if the log says so, or if any aggregate of the input has stored a bucket that lies
+-- wholly in it. The gap after the last chunk does not count, because the newest bucket reaches into it.
+dropped_gaps (slot) AS MATERIALIZED (
+    SELECT * FROM (
+        SELECT width_bucket(low, (TABLE slots)) FROM exact_log
+        UNION
+        SELECT width_bucket(start::bigint, (TABLE slots)) FROM ({sibling_buckets}) AS siblings (start, finish)
+        WHERE CASE WHEN abs(start) < 9e18 AND finish < 9e18
+            THEN width_bucket(start::bigint, (TABLE slots)) = width_bucket(finish::bigint - 1, (TABLE slots)) END) AS known (slot)
+    WHERE slot % 2 = 0 AND slot < cardinality((TABLE slots))),
+-- A late row brings a dropped chunk back. The log then has its exact range, or it is newer than a later chunk, lies in or beside a dropped
+-- period, and has stored buckets without rows.
+returned AS MATERIALIZED (
+    SELECT low, high FROM (SELECT *, created > min(created) OVER (ORDER BY low DESC) AS is_late FROM chunks) AS c
+    WHERE (low, high) IN (SELECT low::numeric, high::numeric FROM exact_log)
+        OR (is_late AND low <= (SELECT times[max(slot) + 1] FROM slots, dropped_gaps GROUP BY times)
+            AND EXISTS (SELECT FROM placed WHERE groups > 0 AND is_empty AND start >= low AND finish <= high))),
+described AS (
+    SELECT p.*, has_policy, is_invalid, finish > (TABLE now) AS is_open, has_policy AND start >= window_start AS is_owed,
+        -- Without a policy, the next refresh is one by hand. It is anticipated only where it can change no price.
+        CASE WHEN has_policy THEN start >= window_start AND finish <= window_end ELSE NOT {stores_results} END AS is_due,
+        NOT {is_materialized_only} AND (bucket <= (SELECT max(bucket) FROM stored)) IS NOT TRUE AS is_real_time,
+        'lower' = ANY (kinds) OR CASE
+            WHEN {is_compared} THEN CASE WHEN is_invalid OR {stores_results} THEN differs ELSE differs_clearly END
+            ELSE is_invalid OR {stores_results} OR (is_empty AND groups > 0) OR bucket < (SELECT min(bucket) FROM stored) END AS would_change,
+        groups > 0 AND ('chunks' <> ALL (kinds) OR (is_invalid AND (
+            EXISTS (SELECT FROM generate_series(first_slot, last_slot) AS slot WHERE slot IN (TABLE dropped_gaps))
+            OR EXISTS (SELECT FROM returned WHERE low < finish AND high > start)))) AS is_dropped,
+        -- Computing it would remove a stored row, or it is where a deletion of old rows ends, or a chunk may have been dropped from it.
+        groups > 0 AND (is_empty OR has_fewer OR lag(groups > 0 AND is_empty) OVER (ORDER BY bucket)
+                AND lag(finish) OVER (ORDER BY bucket) >= start
+            OR 'widened' = ANY (kinds) AND first_slot + first_slot % 2 <= least(last_slot, cardinality((TABLE slots)) - 1)) AS may_lose_rows
+    FROM placed p, policies, LATERAL (SELECT kinds && ARRAY['exact', 'widened', 'lower']) AS logs (is_invalid)),
+-- A policy never refreshes history here. So what it still has to compute is computed now, unless the server can store it as outdated.
 judged AS (
-    SELECT *, differs AND (is_gone OR (NOT is_newest AND (has_shrunk OR is_beside_gone OR (has_changed AND is_suspect))) OR (has_grown IS NOT TRUE
-        AND (is_beside_gone OR (has_changed AND EXISTS (SELECT FROM gaps g, invalidated i
-            WHERE g.low < finish AND g.high > start AND i.low < least(g.high, finish) AND i.high >= greatest(g.low, start)))))) AS shows_loss
-    FROM placed),
--- If a bucket differs although its rows have not changed, a function now gives other results. No refresh would change that bucket.
-explained AS (
-    SELECT *, (shows_loss OR (has_changed AND bool_or(shows_loss AND NOT is_beyond) OVER (ORDER BY bucket DESC))) IS TRUE AS is_lost,
-        ({has_mutable_call} AND {is_compared} AND differs AND groups > 0 AND NOT has_changed AND NOT is_newest) IS TRUE AS has_drifted
-    FROM judged),
-chosen AS (SELECT *, is_lost OR has_drifted AS is_copied FROM explained),
+    SELECT *, CASE
+        WHEN would_change IS NOT TRUE THEN 'computed'
+        WHEN is_dropped AND (is_owed AND is_open) IS NOT TRUE THEN 'dropped'
+        WHEN groups = 0 AND is_real_time AND NOT {stores_results} THEN 'computed'
+        WHEN groups = 0 AND is_real_time AND NOT (is_invalid AND is_due) THEN 'absent'
+        WHEN NOT is_invalid THEN CASE WHEN {stores_results} THEN 'refreshed' WHEN is_open THEN 'computed' ELSE 'edited' END
+        WHEN is_due THEN CASE WHEN may_lose_rows AND NOT has_policy THEN 'outdated' ELSE 'computed' END
+        WHEN groups = 0 AND ({is_materialized_only} OR {stores_results}) THEN 'absent'
+        WHEN is_owed AND NOT {stores_results} THEN 'computed'
+        ELSE 'outdated' END AS verdict
+    FROM described),
+-- A run of buckets also takes in the empty ones between them, but not across the present, where new rows will arrive.
 numbered AS (
-    SELECT *, count(*) FILTER (WHERE NOT is_copied OR (is_beyond AND distance > 1.5 * width)) OVER w AS run,
-        div(coalesce(sum(groups) OVER w, 0), {piece_rows}) AS piece
-    FROM chosen WINDOW w AS (ORDER BY bucket)),
-pieces AS (
-    SELECT min(bucket) AS first, max(bucket) AS last, coalesce(sum(groups), 0) AS groups, max(start) FILTER (WHERE is_lost AND NOT is_beyond) AS edge,
-        bool_and(is_lost) AS is_lost,
-        max(bucket) >= ALL (SELECT max(bucket) FROM computed HAVING count(*) > 0) AS is_open, ntile({pieces_max}) OVER (ORDER BY min(bucket)) AS number
-    FROM numbered WHERE is_copied GROUP BY run, piece)
--- The ranges to copy, and one around the other buckets that differ.
-SELECT true AS is_copied, min(first)::text AS first, max(last)::text AS last, sum(groups)::bigint AS rows_count,
-    bool_or(is_open) AS is_open, bool_and(is_lost) AS is_lost, max(edge)::bigint AS edge, number
-FROM pieces GROUP BY number
+    SELECT *, count(*) FILTER (WHERE is_first) OVER w AS run, div(sum(groups) OVER w, {piece_rows}) AS piece
+    FROM (SELECT *, verdict IS DISTINCT FROM lag(verdict) OVER w OR is_open IS DISTINCT FROM lag(is_open) OVER w AS is_first
+        FROM judged WINDOW w AS (ORDER BY bucket)) AS marked
+    WINDOW w AS (ORDER BY bucket)),
+-- The server keeps a limited number of periods. Beyond that, the shortest runs that would not change join the run before them.
+runs AS (
+    SELECT run, CASE WHEN can_join AND lag(verdict) OVER w <> 'absent'
+        AND row_number() OVER (PARTITION BY can_join ORDER BY length DESC, run DESC) > {runs_max} THEN lag(verdict) OVER w ELSE verdict END AS verdict
+    FROM (SELECT run, verdict, count(*) AS length, verdict = 'computed' AND bool_or(would_change OR is_open OR is_owed) IS NOT TRUE AS can_join
+        FROM numbered GROUP BY run, verdict) AS found
+    WINDOW w AS (ORDER BY run)),
+joined AS (
+    SELECT *, count(*) FILTER (WHERE is_first) OVER (ORDER BY bucket) AS number
+    FROM (SELECT bucket, groups, is_open, start, r.verdict, CASE WHEN r.verdict NOT IN ('computed', 'absent') THEN piece END AS piece,
+            r.verdict IS DISTINCT FROM lag(r.verdict) OVER w OR is_open IS DISTINCT FROM lag(is_open) OVER w AS is_first
+        FROM numbered JOIN runs r USING (run) WINDOW w AS (ORDER BY bucket)) AS marked)
+-- The runs in their order. A last row sums up the buckets that will show something else than the source has stored.
+SELECT verdict, min(bucket)::text AS first, max(bucket)::text AS last, sum(groups)::bigint AS rows_count,
+    bool_or(is_open AND start <= (TABLE now)) IS TRUE AS is_current, NULL::bigint[] AS starts, NULL::bigint[] AS ends, min(start) AS position
+FROM joined GROUP BY number, piece, verdict
 UNION ALL
-SELECT false, min(bucket)::text, max(bucket)::text, sum(groups)::bigint, false, false, min(start)::bigint, 0
-FROM chosen WHERE NOT is_copied AND (has_changed OR has_shrunk OR (differs AND ({has_join} OR {has_mutable_call}))) HAVING sum(groups) > 0
-ORDER BY number
+SELECT 'changes', coalesce((min(bucket) FILTER (WHERE groups > 0))::text, ''), coalesce((max(bucket) FILTER (WHERE groups > 0))::text, ''),
+    sum(groups)::bigint, false, array_agg(start), array_agg(finish), NULL
+FROM judged WHERE would_change AND (verdict = 'computed' OR is_real_time) HAVING count(*) > 0
+ORDER BY position

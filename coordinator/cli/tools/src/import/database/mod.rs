@@ -3,7 +3,7 @@
 //! 1. The `source` writes its definitions as `steps`. The `target` notes which are done, and must hold nothing of `strangers`.
 //! 2. The tables are created, and their `rows` are copied until the `contents` have the same `digest` at a new snapshot. To `follow` a
 //!    source that is being written to is another way to that state.
-//! 3. The other definitions follow, then the buckets of continuous `aggregates`, then owners, privileges and jobs.
+//! 3. The other definitions follow, then the buckets of continuous `aggregates` with their `history`, then privileges and jobs.
 //! 4. Both `catalogs` are compared. Whatever is missing or different is among the `omissions`.
 //!
 //! Steps and `writes` that call other roles' code run in a `sandbox`.
@@ -13,6 +13,7 @@ mod catalogs;
 mod contents;
 mod digest;
 mod follow;
+mod history;
 mod omissions;
 mod rows;
 mod sandbox;
@@ -171,7 +172,7 @@ async fn complete(
         if [name, input].iter().all(|relation| !omissions.relations.contains(*relation)) {
             match aggregate.fill(source, target).await {
                 Ok(count) => {
-                    say(&format!("{}: refreshed; rows of history: {count}\n", printable(name)));
+                    say(&format!("{}: filled; rows copied: {count}\n", printable(name)));
                     apply(target, &grants, &mut omissions).await?;
                     continue;
                 }
@@ -229,11 +230,10 @@ async fn announce(
 ) -> anyhow::Result<Vec<Aggregate>> {
     let skipped = rows::tables(source).await?.into_iter().filter(|table| table.is_among(&args.read.skip));
     let skipped = skipped.map(|table| table.name).collect::<Vec<_>>();
-    let aggregates = aggregates::read(source, target).await?;
+    let aggregates = aggregates::read(source, target, &skipped).await?;
     for aggregate in &aggregates {
-        let Aggregate { name, source, .. } = aggregate;
-        let lacks_rows = skipped.contains(source).then(|| format!("the skipped rows of {source} will not count in it"));
-        for remark in aggregate.remarks().into_iter().chain(lacks_rows) {
+        let name = &aggregate.name;
+        for remark in aggregate.remarks() {
             omissions.remark(name, &remark);
         }
         if let Some(why) = aggregate.loss() {

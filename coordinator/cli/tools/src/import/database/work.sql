@@ -9,14 +9,6 @@ FROM pg_constraint k LEFT JOIN relations c ON c.oid = conrelid LEFT JOIN types t
     coalesce(c.name, t.oid::regtype::text) AS subject, coalesce(relowner, typowner) AS owner, format('constraint %I of %s', conname, subject) AS step
 WHERE convalidated AND k.oid IN (TABLE active_checks) AND subject IS NOT NULL ORDER BY k.oid;
 
--- step: aggregates of aggregates, vital, timescaledb
--- They may store what the lower one has joined, which depends on the owners' rights.
-SELECT format('buckets of %s', c.name), c.name, ARRAY[format('CALL pg_catalog.refresh_continuous_aggregate(%L, NULL, NULL)', c.name)], NULL,
-    ARRAY[format('%I.%I', lower.user_view_schema, lower.user_view_name)] AS needs, CASE WHEN relowner NOT IN (TABLE trusted) THEN relowner::regrole END AS actor
-FROM _timescaledb_catalog.continuous_agg a JOIN _timescaledb_catalog.continuous_agg lower ON lower.mat_hypertable_id = a.raw_hypertable_id
-    JOIN relations c ON (nspname, relname) = (a.user_view_schema, a.user_view_name)
-ORDER BY a.mat_hypertable_id;
-
 -- step: rows of materialized views
 -- The server computes them as their owners.
 SELECT format('rows of %s', c.name), c.name, ARRAY[format('REFRESH MATERIALIZED VIEW %s', c.name)], NULL, ARRAY(
