@@ -156,3 +156,28 @@ async fn files_that_know_their_types_come_with_them() {
     let wanted = "2026-03-01 00:12:00+00|NULL|5|NULL|NULL|NULL 2026-03-01 00:13:00+00|c|NULL|0.5|NULL|NULL";
     assert_eq!(session.value(&format!("{rows} WHERE time > '2026-03-01 00:11:30+00'")).await, wanted);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn rows_that_an_aggregate_does_not_count_are_reported_with_the_refresh_that_does() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE TABLE t (time timestamptz NOT NULL, v integer); SELECT create_hypertable('t', 'time')",
+        "INSERT INTO t VALUES ('2024-03-01 10:00Z', 1), ('2024-06-01 10:00Z', 2)",
+        "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
+         SELECT time_bucket('1 day', time) AS day, sum(v) FROM t GROUP BY 1",
+        "SELECT drop_chunks('t', older_than => timestamptz '2024-05-01')",
+    ] {
+        session.run(statement).await;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("march.csv");
+    std::fs::write(&file, "time,v\n2024-03-01 10:00:00Z,7\n").unwrap();
+    let (done, said) = import(&cluster, &file, &["--table", "t"]);
+    assert!(done && said.contains("does not count"), "{said}");
+    let sums = "SELECT sum FROM daily ORDER BY day";
+    assert_eq!(session.lines(sums).await, ["1", "2"]);
+    let refresh = said.lines().find_map(|line| line.find("CALL ").map(|at| &line[at..])).expect(&said);
+    session.run(refresh).await;
+    assert_eq!(session.lines(sums).await, ["7", "2"]);
+}

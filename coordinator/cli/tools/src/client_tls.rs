@@ -3,8 +3,8 @@
 use crate::client::connection::{NO_PASSWORD, ServerError};
 use anyhow::{Context as _, bail};
 use proto::tls::{ClientStream, ClientTls, channel_binding};
-use std::future::Future;
-use std::io;
+use std::future::{Future, poll_fn};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::config::SslMode as Negotiation;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
-use tokio_postgres::{Client, Config};
+use tokio_postgres::{AsyncMessage, Client, Config};
 
 /// Where libpq looks for CAs when none are named, below the home directory.
 const USUAL_CA_FILE: &str = ".postgresql/root.crt";
@@ -92,9 +92,21 @@ fn may_depend_on_tls(error: &anyhow::Error) -> bool {
         && refusal(error).is_none_or(|(code, _)| code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION.code())
 }
 
+/// A tool's statements are its own, so their notices are not shown. The exception says that a continuous aggregate does not count
+/// the rows that the tool has written, and gives the refresh that does.
 pub async fn attempt(config: Config, tls: Encrypted) -> anyhow::Result<Client> {
-    let (client, connection) = config.connect(tls).await?;
-    tokio::spawn(connection);
+    let (client, mut connection) = config.connect(tls).await?;
+    tokio::spawn(async move {
+        while let Some(Ok(message)) = poll_fn(|context| connection.poll_message(context)).await {
+            if let AsyncMessage::Notice(notice) = message
+                && let Some(remedy) = notice.hint().filter(|hint| hint.contains("CALL refresh_continuous_aggregate("))
+            {
+                // Users choose the names in it, and a terminal must not take one for a command.
+                let text = format!("note: {}. {remedy}", notice.message()).replace(char::is_control, " ");
+                let _ = writeln!(io::stderr(), "{text}");
+            }
+        }
+    });
     Ok(client)
 }
 
