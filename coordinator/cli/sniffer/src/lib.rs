@@ -2,7 +2,7 @@
 //!
 //! `source` finds the tables in a file, and `encoding` reads them as text. `layout` and `text_rows` find the rows of delimited
 //! text, `objects` those of JSON and `parquet` those of Parquet, each as a `record`. A `profile` of all values decides what a
-//! `column` is, with the help of `names`, `number`, `codes`, `precision` and `time`. `plan` does all that for one file, and `report` says the result.
+//! `column` is, with the help of `names`, `number`, `codes`, `sentinels`, `precision` and `time`. `plan` does all that for one file, and `report` says the result.
 //! `properties` reads what the lines above a table state, and `time_column` picks the column for a hypertable.
 //! `guard` has the rule by which our exports protect texts from a spreadsheet, and by which a record gets them back.
 //!
@@ -26,6 +26,7 @@ mod profile;
 mod properties;
 mod record;
 mod report;
+mod sentinels;
 mod source;
 #[cfg(test)]
 mod tests;

@@ -139,17 +139,20 @@ impl<R: BufRead> Rows<R> {
 impl<R: BufRead> Reader for Rows<R> {
     fn read(&mut self) -> anyhow::Result<Option<Record>> {
         let Some((line, object)) = self.objects.next()? else { return Ok(None) };
-        let mut values = vec![None; self.members.names.len()];
+        let mut values = vec![(None, false); self.members.names.len()];
         for (name, value) in self.members.values_in(&object, "") {
             let place = *self.members.places.get(&name).context("the file has changed meanwhile")?;
             values[place] = match value.as_bytes().first() {
-                Some(b'n') => None,
-                Some(b'"') if !self.members.is_json[place] => Some(string(value)),
-                _ => Some(value.to_owned()),
+                Some(b'n') => (None, false),
+                Some(b'"') if !self.members.is_json[place] => (Some(string(value)), true),
+                _ => (Some(value.to_owned()), false),
             };
         }
         let mut record = Record::at(line);
-        values.iter().for_each(|value| record.push_value(value.as_deref()));
+        for (value, is_quoted) in &values {
+            record.push_value(value.as_deref());
+            record.note_quotes(*is_quoted);
+        }
         Ok(Some(record))
     }
 

@@ -33,7 +33,7 @@ pub struct ReadOptions {
     #[arg(long, value_name = "LINE")]
     pub last_row: Option<u64>,
 
-    /// What to do with lines among the rows that lack fields or a time [default: stop]
+    /// What to do with lines among the rows that lack fields, a time or all values [default: stop]
     #[arg(long, value_name = "ACTION")]
     pub odd_lines: Option<OddLines>,
 
@@ -69,6 +69,10 @@ pub struct ReadOptions {
     #[arg(long, value_name = "ORDER")]
     pub date_order: Option<Order>,
 
+    /// The earliest year that two digits can mean [default: 1970, and stop at 40 to 69]
+    #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(i64).range(1000..=9900))]
+    pub first_year: Option<i64>,
+
     /// What stands before the fraction of a number [default: detected]
     #[arg(long, value_name = "MARK")]
     pub decimal: Option<Decimal>,
@@ -100,6 +104,10 @@ pub struct ReadOptions {
     /// Those of the table's columns whose types say nothing, because they were inferred without any value.
     #[arg(skip)]
     pub untyped: Vec<String>,
+
+    /// Those of the table's columns that take no NULL.
+    #[arg(skip)]
+    pub required: Vec<String>,
 
     /// Of all temporary files for one archive or workbook.
     #[arg(skip)]

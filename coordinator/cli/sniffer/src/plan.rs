@@ -1,10 +1,11 @@
 //! What an import would do with a file. One pass over the rows finds the types of the columns, and a second places their times.
 
+use crate::codes::Quotes;
 use crate::column::{Column, Kind, is_missing_time};
 use crate::layout::{self, Layout};
 use crate::names::{is_made_up, listed, plain_name, says_utc, timeliness, unique_names};
 use crate::objects::{self, Members};
-use crate::options::ReadOptions;
+use crate::options::{OddLines, ReadOptions};
 use crate::profile::{Hints, Profile};
 use crate::record::{Reader, Record};
 use crate::source::InputFile;
@@ -28,6 +29,8 @@ pub struct Plan {
     combinations: Vec<Combination>,
     start: Option<Start>,
     zone_columns: Vec<ZoneColumn>,
+    /// The first line that is left out although it may be a row of NULLs.
+    empty_line: Option<u64>,
     /// Without those that are left out.
     pub columns: Vec<Column>,
     /// The name of the column that a hypertable would be partitioned by.
@@ -59,7 +62,7 @@ impl Format {
             return Ok((Format::Objects(members.clone()), members.names, profiles));
         }
         let options = ReadOptions { separator: source.separator.or(options.separator), ..options.clone() };
-        let layout = layout::find(&sample, start_line, &options)?;
+        let layout = Layout { is_sheet: source.is_sheet(), ..layout::find(&sample, start_line, &options)? };
         let (names, profiles) = (layout.names.clone(), vec![Profile::default(); layout.names.len()]);
         Ok((Format::Text(layout), names, profiles))
     }
@@ -70,10 +73,29 @@ impl Plan {
     /// For what is no table, for values that do not fit their column, and where two readings are likely.
     pub fn of(source: InputFile, options: &ReadOptions) -> anyhow::Result<Plan> {
         let label = source.label.clone();
-        Plan::made(source, options).context(label)
+        Plan::made(source, options, false).and_then(|plan| plan.with_empty_rows_settled(options)).context(label)
     }
 
-    fn made(source: InputFile, options: &ReadOptions) -> anyhow::Result<Plan> {
+    /// A line without a value is no row if the table could not hold it. Otherwise `--odd-lines` must decide.
+    fn with_empty_rows_settled(mut self, options: &ReadOptions) -> anyhow::Result<Plan> {
+        let Some(line) = self.empty_line else { return Ok(self) };
+        let needs_value =
+            self.time_column.is_some() || self.columns.iter().any(|column| options.required.contains(&column.name));
+        match options.odd_lines {
+            None if !needs_value => bail!(
+                "is the empty {} {line} a row with NULL? Say --odd-lines fill if it is, or else --odd-lines skip",
+                self.line()
+            ),
+            Some(OddLines::Fill) if !needs_value => Plan::made(self.source, options, true),
+            _ => {
+                let note = format!("{0}s without a value are left out, first {0} {line}", self.line());
+                self.notes.push(note);
+                Ok(self)
+            }
+        }
+    }
+
+    fn made(source: InputFile, options: &ReadOptions, keeps_empty_rows: bool) -> anyhow::Result<Plan> {
         let (mut format, written, mut profiles) = Format::of(&source, options)?;
         let (mut notes, mut labels, mut zone) = (source.notes.clone(), written.clone(), source.stated_zone.clone());
         let mut own_options = options.clone();
@@ -113,6 +135,7 @@ impl Plan {
                 options.given_type(name).or(options.existing(name).map(|(_, ty)| ty.as_str())) == Some("text")
             };
             layout.anchor = layout.anchor.filter(|at| !is_text(&names[*at]));
+            layout.keeps_empty_rows = keeps_empty_rows;
         }
         let (combinations, columns) = (Vec::new(), Vec::new());
         let mut plan = Plan {
@@ -121,6 +144,7 @@ impl Plan {
             options: own_options,
             start: None,
             zone_columns: Vec::new(),
+            empty_line: None,
             combinations,
             columns,
             time_column: None,
@@ -184,7 +208,6 @@ impl Plan {
         if !matches!(self.format, Format::Parquet) || self.options.time_column.is_some() {
             let sample = self.rows()?.take(SAMPLE_ROWS).collect::<anyhow::Result<Vec<_>>>()?;
             self.combinations = parts::find(names, &sample, &self.options)?;
-            self.notes.extend(self.combinations.iter().filter_map(|own| own.century_warning(&sample)));
         }
         let is_given = |own: &&Combination| {
             self.options.time_column.as_ref().is_some_and(|given| self.options.means(given, &own.name))
@@ -240,6 +263,9 @@ impl Plan {
         }
         let (mut rows, mut count, mut held) = (self.rows()?, 0, Vec::<Record>::new());
         let is_text = matches!(self.format, Format::Text(_));
+        let is_json = matches!(self.format, Format::Objects(_)) && !self.source.is_all_quoted;
+        let has_mark = is_text && self.source.contents.has_mark;
+        let (mut quotes, mut last_line) = (Quotes::new(profiles.len(), is_json, has_mark), 0);
         for row in &mut rows {
             let row = row?;
             let sums_up = || profiles.iter().zip(row.fields()).any(|(profile, field)| profile.is_sum(field));
@@ -253,12 +279,18 @@ impl Plan {
                     profile.is_marked_as_text |= is_text && row.value(at).is_some_and(|value| !value.is_empty());
                     profile.note(row.line, row.get(at));
                 }
-                count += 1;
+                quotes.note(&row);
+                (count, last_line) = (count + 1, row.line);
             }
         }
-        let (notes, zone) = (rows.reader.notes(), rows.reader.stated_zone());
+        for (at, profile) in profiles.iter_mut().enumerate() {
+            profile.is_quoted_text = quotes.mark_as_text(at);
+        }
+        let (notes, zone, empty_line) = (rows.reader.notes(), rows.reader.stated_zone(), rows.reader.empty_line());
         drop(rows);
         self.rows = count;
+        // Empty lines set totals apart from the rows.
+        self.empty_line = empty_line.filter(|line| held.is_empty() || *line < last_line);
         self.notes.extend(notes);
         if let (Some(total), Format::Text(layout)) = (held.first(), &mut self.format) {
             self.notes.push(format!(
@@ -396,20 +428,21 @@ impl Iterator for Rows<'_> {
     fn next(&mut self) -> Option<anyhow::Result<Record>> {
         let Plan { options, combinations, .. } = self.plan;
         let read = self.reader.read().transpose()?;
-        Some(read.map(|mut row| {
+        Some(read.and_then(|mut row| {
             for at in 0..row.len() {
                 if options.is_null(row.get(at).trim()) {
                     row.replace(at, "");
                 }
             }
             for combination in combinations {
+                combination.complete_year(&mut row, options.first_year)?;
                 row.replace(combination.place(), &combination.text(&row));
             }
             self.start.iter_mut().for_each(|start| start.apply(&mut row));
             self.plan.zone_columns.iter().for_each(|zone| zone.apply(&mut row));
             row.number = self.count;
             self.count += 1;
-            row
+            Ok(row)
         }))
     }
 }

@@ -6,6 +6,7 @@ use crate::column::{Column, Kind, is_boolean, is_missing, is_missing_time, is_st
 use crate::names::{has_word, is_among, listed};
 use crate::number::{self, Decimal};
 use crate::precision::{Fractional, Precision};
+use crate::sentinels::Sentinels;
 use crate::time::{Form, Surroundings, TimeProfile};
 use anyhow::{Context, bail};
 use std::collections::BTreeMap;
@@ -15,9 +16,6 @@ const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
 const MISFITS_PER_MILLE: u64 = 20;
 /// So many different words of a column are named.
 const WORDS_MAX: usize = 8;
-/// Instruments write these for a missing value.
-const SENTINELS: [f64; 12] =
-    [-99.9, -99.99, -999.0, -999.9, -9999.0, -9999.9, -99999.0, -7999.0, -9900.0, 999.9, 9999.0, 9999.9];
 const NUMBER_TYPES: &str =
     "smallint int integer bigint int2 int4 int8 real float float4 float8 double numeric decimal money";
 
@@ -67,6 +65,8 @@ pub struct Profile {
     pub has_points: bool,
     /// Some value is written as `="0815"`, which tells a spreadsheet that it is no number.
     pub is_marked_as_text: bool,
+    /// Quotes say that its numbers are texts.
+    pub is_quoted_text: bool,
     pub times: TimeProfile,
     values: u64,
     /// The words that stand for a missing value.
@@ -93,6 +93,7 @@ pub struct Profile {
     has_prefixes: bool,
     has_commas: bool,
     numbers: [Numbers; 2],
+    sentinels: [Sentinels; 2],
     /// The first that is no number, and the first that is no time.
     misfits: [Option<(u64, String)>; 2],
 }
@@ -136,7 +137,7 @@ impl Profile {
         for (count, initial) in self.initials.iter_mut().zip(["t", "f"]) {
             *count += u64::from(field == initial);
         }
-        let fits = [self.note_number(field), is_missing_time(field) || self.times.note(field)];
+        let fits = [self.note_number(line, field), is_missing_time(field) || self.times.note(field)];
         // A column of text need not be searched to its end.
         let is_status = !fits[0] && self.words.total < 1000 && is_status(field);
         if is_status {
@@ -158,13 +159,13 @@ impl Profile {
         }
     }
 
-    fn note_number(&mut self, field: &str) -> bool {
+    fn note_number(&mut self, line: u64, field: &str) -> bool {
         let abbreviated = number::abbreviated(field);
         let is_abbreviated = abbreviated.is_some();
         let measured = abbreviated.or_else(|| number::measured(field));
         let (plain, unit) = measured.as_ref().map_or((field, ""), |(plain, unit)| (plain.as_str(), *unit));
         let mut is_number = false;
-        for (tally, decimal) in self.numbers.iter_mut().zip(DECIMALS) {
+        for ((tally, sentinels), decimal) in self.numbers.iter_mut().zip(&mut self.sentinels).zip(DECIMALS) {
             let Some(number) = number::parse(plain, decimal) else { continue };
             let value = number.text.parse::<f64>().unwrap_or(f64::NAN);
             if !unit.is_empty() || value.is_normal() {
@@ -182,6 +183,7 @@ impl Profile {
                 self.spelling.note(field, &number);
             }
             is_number = true;
+            sentinels.note(line, field, value);
             tally.valid += 1;
             tally.sum += value;
             tally.fractions += u64::from(!number.is_whole);
@@ -224,11 +226,15 @@ impl Profile {
     pub fn column(&self, place: usize, hints: &Hints<'_>) -> anyhow::Result<Column> {
         let (kind, detected) = self.kind(hints)?;
         let (name, sql_type) = (hints.around.name.to_owned(), hints.sql_type.unwrap_or(detected).to_owned());
+        let is_type_stated = hints.is_type_given || hints.is_annotated;
+        if let (Kind::Number { decimal, .. }, false) = (&kind, is_type_stated) {
+            self.sentinels[usize::from(*decimal == Decimal::Comma)].check(&name, &sql_type)?;
+        }
         let is_declared_text = kind == Kind::Text && hints.sql_type.is_some();
         let remarks = if is_declared_text { Vec::new() } else { self.remarks(&kind, &name) };
         let detected_type = match is_declared_text {
             true => self.kind(&Hints { sql_type: None, ..*hints }).map_or(detected, |(_, ty)| ty),
-            false if matches!(kind, Kind::Number { .. }) && self.is_code(&name) => "text",
+            false if matches!(kind, Kind::Number { .. }) && self.spelling.matters(self.telling(&name)) => "text",
             false => detected,
         };
         let precision = match kind {
@@ -237,7 +243,6 @@ impl Profile {
             Kind::Verbatim => self.typed_precision,
             _ => None,
         };
-        let is_type_stated = hints.is_type_given || hints.is_annotated;
         let is_empty = self.is_empty() || self.has_only_nulls;
         Ok(Column {
             place,
@@ -353,9 +358,13 @@ impl Profile {
         self.is_abbreviated && !is_clear
     }
 
-    /// A number of JSON is a number whatever its name is.
     fn is_code(&self, name: &str) -> bool {
-        self.spelling.is_code(if self.has_points { "" } else { name }, self.is_marked_as_text)
+        self.is_quoted_text || self.spelling.is_code(self.telling(name), self.is_marked_as_text)
+    }
+
+    /// The name, if it says anything about the type. A number of JSON is a number whatever its name is.
+    fn telling<'a>(&self, name: &'a str) -> &'a str {
+        if self.has_points { "" } else { name }
     }
 
     /// By itself, `t` may be a unit and `f` a sex.
@@ -424,10 +433,6 @@ impl Profile {
                     (false, _) if unit.is_empty() => String::new(),
                     (false, _) => format!("in {unit}, which is left out"),
                 });
-                let tally = self.numbers[usize::from(*decimal == Decimal::Comma)];
-                let sentinel = [tally.min, tally.max].into_iter().find(|bound| SENTINELS.contains(bound));
-                remarks
-                    .extend(sentinel.map(|value| format!("if {value} stands for a missing value, say --null {value}")));
             }
             Kind::Text if self.is_code(name) && !self.fitting().is_empty() => {
                 remarks.push("keeps its digits as they are; --type makes it a number".to_owned())

@@ -12,6 +12,7 @@ const RECORD_BYTES_MAX: usize = 64 << 20;
 pub const COLUMNS_MAX: usize = 1600;
 /// As a separator, it stands for any run of spaces and tabs.
 pub const SPACES: u8 = b' ';
+const NULLS: &str = "NULL null \\N NA None";
 const TOTALS: &str = "total totals subtotal sum average avg mean summe gesamt insgesamt gesamtsumme \
     mittelwert durchschnitt somme totaal";
 
@@ -23,8 +24,16 @@ pub struct Record {
     /// Its place among the rows of a plan, from 0.
     pub number: u64,
     text: String,
-    /// Where each field ends, and whether it is a value although it is empty.
-    ends: Vec<(usize, bool)>,
+    fields: Vec<Field>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Field {
+    /// Where it ends in the record's text.
+    end: usize,
+    /// It is a value even if it is empty.
+    is_value: bool,
+    is_quoted: bool,
 }
 
 /// The rows of a file, whatever its format.
@@ -38,6 +47,11 @@ pub trait Reader {
     /// What it has left out so far, for people.
     fn notes(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The first line so far that was left out because it has no value, but that may be a row of NULLs.
+    fn empty_line(&self) -> Option<u64> {
+        None
     }
 
     /// The zone that the lines below the rows state.
@@ -98,28 +112,39 @@ impl Record {
 
     fn push(&mut self, field: &str) {
         self.text.push_str(field);
-        self.ends.push((self.text.len(), false));
+        self.fields.push(Field { end: self.text.len(), is_value: false, is_quoted: false });
     }
 
     /// A field of a file that tells values from none: `None` is NULL, and an empty text is one.
     pub fn push_value(&mut self, value: Option<&str>) {
         self.text.push_str(value.unwrap_or_default());
-        self.ends.push((self.text.len(), value.is_some()));
+        self.fields.push(Field { end: self.text.len(), is_value: value.is_some(), is_quoted: false });
+    }
+
+    /// Notes whether the file has the last field in quotes.
+    pub(crate) fn note_quotes(&mut self, is_quoted: bool) {
+        if let Some(last) = self.fields.last_mut() {
+            last.is_quoted = is_quoted;
+        }
+    }
+
+    pub(crate) fn is_quoted(&self, at: usize) -> bool {
+        self.fields.get(at).is_some_and(|field| field.is_quoted)
     }
 
     /// The value of such a field.
     pub fn value(&self, at: usize) -> Option<&str> {
-        self.ends.get(at).filter(|(_, is_value)| *is_value).map(|_| self.get(at))
+        self.fields.get(at).filter(|field| field.is_value).map(|_| self.get(at))
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.ends.len()
+        self.fields.len()
     }
 
     /// Empty behind the last.
     pub fn get(&self, at: usize) -> &str {
-        let Some((end, _)) = self.ends.get(at) else { return "" };
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before].0);
+        let Some(Field { end, .. }) = self.fields.get(at) else { return "" };
+        let start = at.checked_sub(1).map_or(0, |before| self.fields[before].end);
         &self.text[start..*end]
     }
 
@@ -134,11 +159,11 @@ impl Record {
 
     /// An empty text makes the field NULL.
     pub fn replace(&mut self, at: usize, field: &str) {
-        let Some((end, _)) = self.ends.get(at).copied() else { return };
+        let Some(Field { end, .. }) = self.fields.get(at).copied() else { return };
         let former_bytes = self.get(at).len();
         self.text.replace_range(end - former_bytes..end, field);
-        self.ends[at..].iter_mut().for_each(|(end, _)| *end = *end + field.len() - former_bytes);
-        self.ends[at].1 = false;
+        self.fields[at..].iter_mut().for_each(|own| own.end = own.end + field.len() - former_bytes);
+        self.fields[at].is_value = false;
     }
 
     /// The number of fields without the empty ones at the end.
@@ -171,6 +196,11 @@ impl Record {
     pub fn is_decoration(&self) -> bool {
         let is_ruler = self.len() + 3 <= self.text.len() && self.text.chars().all(|c| "-=+: ".contains(c));
         self.is_blank() || is_ruler || self.len() == 1 && (self.text.starts_with("```") || self.text == "\u{1a}")
+    }
+
+    /// Whether each field is empty, or has a word that programs write for NULL.
+    pub fn has_only_nulls(&self) -> bool {
+        self.fields().all(|field| field.is_empty() || is_among(field, NULLS))
     }
 
     /// Whether there is nothing in it but separators.
@@ -351,6 +381,7 @@ impl<R: BufRead> Records<R> {
         } else {
             record.push(text);
         }
+        record.note_quotes(is_quoted);
         field.clear();
         Ok(())
     }

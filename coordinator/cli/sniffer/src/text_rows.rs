@@ -20,8 +20,9 @@ pub struct Rows<R> {
     odd_lines: Option<OddLines>,
     /// The last line of the previous row.
     previous_line: Option<u64>,
-    /// The first empty line of a single column, which may stand for NULL.
+    /// The first line that may be a row of NULLs, and the first such line since the previous row.
     empty_line: Option<u64>,
+    recent_empty_line: Option<u64>,
     count: u64,
     /// Among the rows.
     skipped: LeftOut,
@@ -41,6 +42,7 @@ impl<R: BufRead> Rows<R> {
             odd_lines,
             previous_line: None,
             empty_line: None,
+            recent_empty_line: None,
             count: 0,
             skipped: LeftOut::default(),
             below: None,
@@ -51,11 +53,12 @@ impl<R: BufRead> Rows<R> {
     fn next(&mut self) -> anyhow::Result<Option<Record>> {
         while self.layout.end_line.is_none_or(|end| self.records.line() < end) {
             match self.records.read()? {
-                Some(record) if record.is_blank() && self.layout.names.len() == 1 => {
-                    if record.value(0).is_some() || self.odd_lines == Some(OddLines::Fill) {
+                Some(record) if self.is_empty_row(&record) => {
+                    let is_empty_text = self.layout.names.len() == 1 && record.value(0).is_some();
+                    if is_empty_text || self.layout.keeps_empty_rows {
                         return Ok(Some(record));
                     }
-                    self.empty_line.get_or_insert(record.line);
+                    self.recent_empty_line.get_or_insert(record.line);
                 }
                 Some(record) if record.is_decoration() => {}
                 record => return Ok(record),
@@ -64,9 +67,16 @@ impl<R: BufRead> Rows<R> {
         Ok(None)
     }
 
+    /// Whether a line has no value, but the form of a row. Spreadsheets write such lines for gaps, and databases for rows of NULLs.
+    fn is_empty_row(&self, record: &Record) -> bool {
+        let is_wide = record.len() >= self.layout.fields_min || self.layout.is_sheet;
+        let has_null_words = || self.layout.anchor.is_some() && record.has_only_nulls();
+        is_wide && (record.is_blank() || has_null_words())
+    }
+
     /// Why a line is no row. A faulty date is left to the check of its column.
     fn fault(&self, record: &Record) -> Option<String> {
-        if record.is_blank() {
+        if self.is_empty_row(record) {
             return None;
         }
         let width = self.layout.names.len();
@@ -184,11 +194,7 @@ impl<R: BufRead> Reader for Rows<R> {
                 .any(|line| line.fields().eq(record.fields()) || self.repeats_names(line, &record));
             match self.fault(&record) {
                 None if !is_header || self.layout.names.len() == 1 => {
-                    if let Some(line) = self.empty_line.filter(|_| self.odd_lines.is_none()) {
-                        bail!(
-                            "is the empty line {line} a row with NULL? Say --odd-lines fill if it is, or else --odd-lines skip"
-                        );
-                    }
+                    self.empty_line = self.empty_line.or(self.recent_empty_line.take());
                     self.count += 1;
                     self.previous_line = Some(record.last_line());
                     return Ok(Some(record));
@@ -202,18 +208,20 @@ impl<R: BufRead> Reader for Rows<R> {
         Ok(None)
     }
 
+    fn empty_line(&self) -> Option<u64> {
+        // Empty lines set a legend apart from the rows.
+        self.empty_line.or(self.recent_empty_line.filter(|_| self.below.is_none()))
+    }
+
     fn stated_zone(&self) -> Option<String> {
         self.stated_zone.clone()
     }
 
     fn notes(&self) -> Vec<String> {
-        let empty = self.empty_line.map(|line| {
-            format!("empty lines are left out, first line {line}; --odd-lines fill makes them rows with NULL")
-        });
         let count = self.records.guards_count;
         let guards =
             (count > 0).then(|| format!("{count} values lose the apostrophe that guarded them from a spreadsheet"));
-        self.skipped.note("no row").into_iter().chain(self.below.clone()).chain(guards).chain(empty).collect()
+        self.skipped.note("no row").into_iter().chain(self.below.clone()).chain(guards).collect()
     }
 }
 

@@ -41,6 +41,10 @@ pub struct Layout {
     pub stated_null: Option<String>,
     /// A flag or an existing table says which rows are meant.
     pub is_given: bool,
+    /// An empty line stands for a row of empty cells.
+    pub is_sheet: bool,
+    /// Lines without a value are rows of NULLs.
+    pub keeps_empty_rows: bool,
     /// Lines that are no rows, and why.
     pub notes: Vec<String>,
 }
@@ -225,8 +229,9 @@ impl<'a> Table<'a> {
     fn is_sparse_row(&self, line: &Line) -> bool {
         let has_words = self.in_value_columns(line).iter().any(|(class, _)| *class == Class::Text);
         let lacks_date = self.anchor.is_some_and(|at| line.class(at) == Class::Text);
-        let has_content =
-            line.values_count() > 0 || !line.record.fields().all(|field| is_missing(field) || is_unit(field));
+        let has_content = line.record.has_only_nulls()
+            || line.values_count() > 0
+            || !line.record.fields().all(|field| is_missing(field) || is_unit(field));
         !line.record.is_comment() && line.record.len() >= self.used && !has_words && !lacks_date && has_content
     }
 
@@ -400,6 +405,8 @@ impl<'a> Table<'a> {
         Layout {
             stated_null,
             is_given: false,
+            is_sheet: false,
+            keeps_empty_rows: false,
             fields_min: self.split.width.min(names.len()),
             separator: self.split.separator,
             labels: (0..names.len()).map(|at| cells(at).collect::<Vec<_>>().join(" ")).collect(),

@@ -90,7 +90,7 @@ pub(super) fn rows_of(file: &InputFile) -> anyhow::Result<InputFile> {
     if !left_out.is_empty() {
         rows.notes.push(format!("left out: the columns {}", listed(&Vec::from_iter(left_out))));
     }
-    Ok(InputFile { kind: Some("InfluxDB's annotated CSV"), types, stated_zone, ..rows })
+    Ok(InputFile { kind: Some("InfluxDB's annotated CSV"), is_all_quoted: true, types, stated_zone, ..rows })
 }
 
 fn sql_type(annotated: &str) -> Option<&'static str> {

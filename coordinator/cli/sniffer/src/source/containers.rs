@@ -13,6 +13,7 @@ use std::io::{Cursor, Read, Write};
 use std::path::Path;
 use zip::ZipArchive;
 
+pub(super) const SHEET_KIND: &str = "workbook";
 /// A workbook is read into memory.
 const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
 
@@ -176,7 +177,7 @@ fn sheets(
             })?;
             Ok(writeln!(out, "{}", fields.join(","))?)
         })?;
-        tables.push((name, InputFile { kind: Some("workbook"), separator: Some(b','), ..counted(sheet, room_bytes)? }));
+        tables.push((name, InputFile { kind: Some(SHEET_KIND), separator: Some(b','), ..counted(sheet, room_bytes)? }));
     }
     Ok(tables)
 }

@@ -84,7 +84,8 @@ pub(super) fn rows_of_pairs(file: &InputFile, options: &ReadOptions) -> anyhow::
         }
         Ok(())
     })?;
-    Ok(InputFile { kind: Some("a log of key=value"), notes: Vec::from_iter(left_out.note("no row")), ..rows })
+    let notes = Vec::from_iter(left_out.note("no row"));
+    Ok(InputFile { kind: Some("a log of key=value"), is_all_quoted: true, notes, ..rows })
 }
 
 fn next_line(input: impl BufRead) -> anyhow::Result<Option<String>> {

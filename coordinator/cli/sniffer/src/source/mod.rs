@@ -34,6 +34,8 @@ pub struct InputFile {
     pub contents: Contents,
     /// What it was before it was converted.
     pub kind: Option<&'static str>,
+    /// The conversion has put all values in quotes, so they do not say what is a text.
+    pub is_all_quoted: bool,
     pub separator: Option<u8>,
     pub stated_zone: Option<String>,
     /// The types that the original gave its columns.
@@ -72,6 +74,10 @@ impl InputFile {
         self.kind == Some(points::KIND)
     }
 
+    pub(crate) fn is_sheet(&self) -> bool {
+        self.kind == Some(containers::SHEET_KIND)
+    }
+
     fn at(path: &Path, label: String) -> anyhow::Result<InputFile> {
         let (contents, path) = (encoding::looked_over(path)?, path.to_owned());
         Ok(InputFile {
@@ -79,6 +85,7 @@ impl InputFile {
             path,
             contents,
             kind: None,
+            is_all_quoted: false,
             separator: None,
             stated_zone: None,
             types: BTreeMap::new(),

@@ -166,13 +166,6 @@ pub fn hour_period(text: &str) -> Option<(&str, u8, u8)> {
     Some((start, start.rsplit_once(' ')?.1.parse().ok()?, end.parse().ok()?))
 }
 
-/// A warning if the text has two digits for a year that may well be a century earlier.
-pub fn century_warning(year: i64, text: &str) -> Option<String> {
-    ((2040..2070).contains(&year) && !text.contains(&year.to_string())).then(|| {
-        format!("warning: the year of {text:?} is read as {year}; if it is {}, write it with four digits", year - 100)
-    })
-}
-
 /// The digits at the start, and the rest.
 pub fn digits(text: &str) -> (&str, &str) {
     text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())

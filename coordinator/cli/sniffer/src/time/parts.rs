@@ -1,5 +1,6 @@
 //! Times that are spread over several columns: a date and a clock, or a year, a month, a day and so on.
 
+use super::century;
 use super::detection::LIKELY_DAYS;
 use super::form::{Form, by_pattern};
 use super::moment::{self, DAY_US, Offset};
@@ -54,11 +55,18 @@ impl Combination {
         self.parts.iter().map(|(at, _)| *at)
     }
 
-    pub fn century_warning(&self, rows: &[Record]) -> Option<String> {
-        let (at, _) = self.parts.iter().find(|(_, part)| *part == Part::Year)?;
-        rows.iter()
-            .map(|row| row.get(*at).trim())
-            .find_map(|field| moment::century_warning(moment::year(field)?, field))
+    /// Gives a year of two digits its century.
+    ///
+    /// # Errors
+    /// If that is in doubt.
+    pub fn complete_year(&self, row: &mut Record, first_year: Option<i64>) -> anyhow::Result<()> {
+        let Some(&(at, _)) = self.parts.iter().find(|(_, part)| *part == Part::Year) else { return Ok(()) };
+        let field = row.get(at).trim();
+        if let Some(year) = moment::year(field).filter(|_| field.len() == 2) {
+            century::check(year, first_year, field, row.line)?;
+            row.replace(at, &century::meant(year, first_year).to_string());
+        }
+        Ok(())
     }
 
     pub fn text(&self, row: &Record) -> String {

@@ -3,15 +3,15 @@
 //! When clocks go back, an hour comes twice. Consecutive rows in that hour are a *run*. Where the times of a run step back once,
 //! the second pass begins. A run that shows no such step, and a time that the clocks have skipped, need `--clock-change`.
 
+use super::century;
 use super::form::Form;
-use super::moment::{DAY_US, Moment, Offset, SECOND_US, century_warning};
+use super::moment::{DAY_US, Moment, Offset, SECOND_US};
 use super::summer_time::Jumps;
 use super::zone::Zone;
 use crate::options::{ReadOptions, Side};
 use anyhow::{Context, bail};
 use std::ops::Range;
 use types::TimeZone;
-use types::calendar::civil_from_days;
 
 /// The times of one column, after all of them were read.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub struct Timeline {
     /// The first line without a time.
     pub empty_line: Option<u64>,
     notes: Vec<String>,
-    century_warning: Option<String>,
+    first_year: Option<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -58,7 +58,7 @@ pub(super) fn classify(zone: &TimeZone, local_us: i64) -> (Local, i32, i32) {
 impl Timeline {
     /// The value of this row as SQL reads it.
     pub fn text(&self, row: u64, field: &str) -> Option<String> {
-        let moment = self.form.read(field)?;
+        let (moment, _) = self.read(field)?;
         Some(match (moment.offset, &self.zone) {
             (Offset::Seconds(seconds), _) => moment.text(seconds),
             (_, None) if moment.has_time => moment.text(0),
@@ -69,6 +69,16 @@ impl Timeline {
                 moment.text(if next.is_some_and(|rows| rows.contains(&row)) { before } else { after })
             }
         })
+    }
+
+    /// With the year as it was first read, if that has two digits and needs the flag or is changed by it.
+    fn read(&self, field: &str) -> Option<(Moment, Option<i64>)> {
+        let moment = self.form.read(field)?;
+        let is_count = matches!(self.form, Form::Unix(_) | Form::Spreadsheet);
+        match if is_count { None } else { century::short_year(moment, field, self.first_year) } {
+            Some(year) => Some((century::moved(moment, century::meant(year, self.first_year))?, Some(year))),
+            None => Some((moment, None)),
+        }
     }
 
     pub fn has_assumed_zone(&self) -> bool {
@@ -90,7 +100,7 @@ impl Timeline {
             None if has_offsets => lines.push("zone  as each value says".to_owned()),
             None => {}
         }
-        lines.extend(self.notes.iter().chain(&self.century_warning).cloned());
+        lines.extend(self.notes.iter().cloned());
         lines
     }
 }
@@ -128,7 +138,7 @@ impl<'a> Survey<'a> {
             bounds_us: None,
             empty_line: None,
             notes: Vec::new(),
-            century_warning: None,
+            first_year: options.first_year,
         };
         let (run, jumps) = (Vec::new(), Jumps::default());
         Survey { timeline, options, zone_texts, current: None, previous: None, run, has_offsets: false, jumps }
@@ -146,14 +156,12 @@ impl<'a> Survey<'a> {
     /// Returns whether the field is a time of the column's form.
     pub fn note(&mut self, row: u64, line: u64, field: &str) -> anyhow::Result<bool> {
         let timeline = &mut self.timeline;
-        let Some(Moment { local_us, offset, has_time }) = timeline.form.read(field) else { return Ok(false) };
+        let Some((Moment { local_us, offset, has_time }, short_year)) = timeline.read(field) else { return Ok(false) };
+        short_year.map_or(Ok(()), |year| century::check(year, timeline.first_year, field, line))?;
         timeline.ends[0].get_or_insert_with(|| (row, field.to_owned()));
         timeline.ends[1] = Some((row, field.to_owned()));
         let (min, max) = timeline.bounds_us.unwrap_or((local_us, local_us));
         timeline.bounds_us = Some((min.min(local_us), max.max(local_us)));
-        if timeline.century_warning.is_none() && !matches!(timeline.form, Form::Unix(_) | Form::Spreadsheet) {
-            timeline.century_warning = century_warning(civil_from_days(local_us.div_euclid(DAY_US)).0, field);
-        }
         let Some((header, stated)) = self.zone_texts else { return Ok(true) };
         match offset {
             Offset::Seconds(seconds) => {

@@ -21,6 +21,8 @@ pub struct Existing {
     pub(super) inferred: Vec<String>,
     /// Those of them that were created without values, and have none now.
     pub(super) empty: Vec<String>,
+    /// The columns that take no NULL.
+    required: Vec<String>,
 }
 
 impl Existing {
@@ -32,11 +34,12 @@ impl Existing {
         let query = format!(
             "SELECT attname::text, pg_catalog.format_type(atttypid, atttypmod), pg_catalog.col_description(attrelid, attnum), \
                  (pg_catalog.has_column_privilege(attrelid, attnum, 'SELECT') \
-                     AND NOT pg_catalog.row_security_active(attrelid))::text \
+                     AND NOT pg_catalog.row_security_active(attrelid))::text, attnotnull::text \
              FROM pg_catalog.pg_attribute WHERE attrelid = pg_catalog.to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(&table.sql())
         );
-        for [name, ty, comment, is_readable] in texts::<4>(connection, &query).await? {
+        for [name, ty, comment, is_readable, is_required] in texts::<5>(connection, &query).await? {
+            existing.required.extend((is_required == "true").then(|| name.clone()));
             let comment = Some(comment);
             let was_empty = comment == inferred_comment(&ty, true);
             if is_readable == "true" && (was_empty || comment == inferred_comment(&ty, false)) {
@@ -56,6 +59,7 @@ impl Existing {
 
     /// How files are read for this table.
     pub(super) fn read_options(&self, flags: &ReadOptions) -> ReadOptions {
-        ReadOptions { existing: self.columns.clone(), untyped: self.empty.clone(), ..flags.clone() }
+        let (existing, untyped, required) = (self.columns.clone(), self.empty.clone(), self.required.clone());
+        ReadOptions { existing, untyped, required, ..flags.clone() }
     }
 }

@@ -89,7 +89,8 @@ impl Table {
                 sql += &format!("; {}", self.comment_on(&column.name, Some(&comment)));
             }
         }
-        read_again(plans, options, columns.into_iter().map(|own| (own.name, own.sql_type)).collect())?;
+        let options = ReadOptions { required: Vec::from_iter(time.map(str::to_owned)), ..options.clone() };
+        read_again(plans, &options, columns.into_iter().map(|own| (own.name, own.sql_type)).collect())?;
         Ok(sql)
     }
 }
