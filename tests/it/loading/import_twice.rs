@@ -108,6 +108,53 @@ async fn a_file_is_loaded_again_as_far_as_its_rows_are_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn skipping_under_a_trigger_neither_doubles_nor_omits_a_row() {
+    let (it, skip) = (Importer::start().await, "--duplicates skip");
+    let trigger = "CREATE FUNCTION shout() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.sensor := upper(NEW.sensor); RETURN NEW; END';
+        CREATE TRIGGER shout BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION shout()";
+    it.session.run(&format!("{TABLE}; {trigger}")).await;
+    it.loads(ADMIN, "1,a,1 2,a,2", skip, "2 rows loaded");
+    it.loads(ADMIN, "3,a,3", skip, "1 rows loaded");
+    it.loads(ADMIN, "3,B,3", skip, "1 rows loaded");
+    for flags in [skip, "", "--key time,sensor --duplicates replace"] {
+        it.stops(ADMIN, "2,a,2 4,a,4", flags, "trigger changes these rows");
+    }
+    it.session.run("DELETE FROM t WHERE v = 1").await;
+    it.stops(ADMIN, "1,a,1 2,a,2", skip, "its rows may be gone");
+    it.session.run("ALTER TABLE t ADD UNIQUE (time, sensor)").await;
+    it.loads(ADMIN, "1,a,1 2,a,2", skip, "1 rows loaded, 1 skipped");
+    assert_eq!(it.rows().await, "1,A,1 2,A,2 3,A,3 3,B,3");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn skipping_under_row_security_neither_doubles_nor_omits_a_row() {
+    let (it, skip) = (Importer::start().await, "--duplicates skip");
+    let policies = "CREATE ROLE b LOGIN; GRANT ALL ON t TO b; GRANT CREATE ON SCHEMA public TO b; ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY writes ON t FOR INSERT WITH CHECK (true); CREATE POLICY reads ON t FOR SELECT USING (sensor = current_user)";
+    it.session.run(&format!("{TABLE}; {policies}")).await;
+    it.loads("b", "1,a,1", "", "1 rows loaded");
+    it.stops("b", "1,a,1 2,a,2", skip, "it hides them");
+    it.loads("b", "1,b,1 2,b,2", skip, "2 rows loaded");
+    it.loads("b", "1,b,1 2,b,2", skip, "0 rows loaded");
+    it.session.run("DELETE FROM t WHERE v = 2").await;
+    it.stops("b", "1,b,1 2,b,2", skip, "its rows may be gone");
+    it.loads("b", "1,b,1 2,b,2", "--again --duplicates skip", "1 rows loaded");
+    assert_eq!(it.rows().await, "1,a,1 1,b,1 2,b,2");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_line_without_values_is_left_out_only_if_the_table_cannot_hold_it() {
+    let (it, files) = (Importer::start().await, [file("1,a,1 2,a,2") + ",,\n"]);
+    // The second file makes `v` a float, so the first is read again.
+    it.import(ADMIN, &[files[0].clone(), file("3,a,0.5")], "--create").unwrap();
+    it.import(ADMIN, &files, "").unwrap();
+    it.session.run("DROP TABLE t; CREATE TABLE t (time timestamptz, sensor text, v float8)").await;
+    assert!(it.import(ADMIN, &files, "").unwrap_err().contains("is the empty line 4 a row with NULL?"));
+    it.import(ADMIN, &files, "--odd-lines fill").unwrap();
+    assert_eq!(it.rows().await, "1,a,1 2,a,2 ,,");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_file_that_corrects_every_value_and_its_status_stops_the_import() {
     let it = Importer::start().await;
     let with_status = |rows: &str| [file(rows).replace(",v", ",v,status")];
@@ -115,6 +162,24 @@ async fn a_file_that_corrects_every_value_and_its_status_stops_the_import() {
     let said = it.import(ADMIN, &with_status("1,a,1.5,final 2,a,2.5,final"), "").unwrap_err();
     assert!(said.contains("--key time,sensor --duplicates replace"), "{said}");
     assert_eq!(it.rows().await, "1,a,1.1 2,a,2.1");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn neither_a_steady_reading_nor_a_state_is_taken_for_a_series() {
+    let it = Importer::start().await;
+    let with_header = |header: &str, rows: &str| [file(rows).replace("sensor,v", header)];
+    for (header, first, corrected) in [
+        ("count", "1,11 2,11", "1,12 2,12"),
+        ("sensor,v", "1,a,1 2,a,2 3,a,3", "2,a,7"),
+        ("sensor,pump,v", "1,a,on,1 2,a,off,2 3,a,on,3", "1,a,on,1 2,a,on,2 3,a,on,3"),
+    ] {
+        it.import(ADMIN, &with_header(header, first), "--create").unwrap();
+        let said = it.import(ADMIN, &with_header(header, corrected), "").unwrap_err();
+        assert!(said.contains("--duplicates replace"), "{said}");
+        it.session.run("DROP TABLE t").await;
+    }
+    it.import(ADMIN, &[file("1,7,1 2,7,2"), file("1,8,1 2,8,3")], "--create").unwrap();
+    assert_eq!(it.rows().await, "1,7,1 1,8,1 2,7,2 2,8,3");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

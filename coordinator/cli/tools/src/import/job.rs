@@ -1,7 +1,7 @@
 //! The import of one input into a table that exists, as far as the command and the console do it alike.
 //!
 //! The table's rows decide what is missing, because they may have been deleted since an earlier import. The notes decide only where
-//! rows are not compared or cannot all be recognized. Even then, they never make an import succeed unchecked, unless a flag says so.
+//! rows are not compared or cannot all be recognized. Even then, they never make an import succeed unchecked.
 
 use super::connection::Connection;
 use super::duplicates;
@@ -15,8 +15,6 @@ use anyhow::ensure;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 
-pub const LOADED_BEFORE: &str = "was loaded before, and is passed over; --again loads it once more";
-
 /// The error for a file that is noted as loaded, if its rows cannot all be found.
 #[derive(Debug)]
 pub struct Unchecked;
@@ -25,8 +23,8 @@ impl std::fmt::Display for Unchecked {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(
             "it was loaded before, but its rows may be gone: privileges, row-level security, a trigger or other flags keep the \
-             import from finding them all. Say --again to load it once more, and add --duplicates skip to leave out the rows \
-             that are found. If the rows are there, leave the file out",
+             import from finding them all. If they are there, leave the file out. Otherwise say --again to add all its rows once \
+             more. With a unique key on the table, --duplicates skip adds only the missing ones",
         )
     }
 }
@@ -55,19 +53,19 @@ pub struct Job {
 }
 
 impl Destination<'_> {
-    /// Decides what becomes of each row, and writes none. Returns `None` if the input is passed over.
+    /// Decides what becomes of each row, and writes none.
     ///
     /// # Errors
     /// [`Unchecked`], and those of `duplicates::compare`.
-    pub async fn plan(&self, connection: &mut dyn Connection, input: Input) -> anyhow::Result<Option<Job>> {
+    pub async fn plan(&self, connection: &mut dyn Connection, input: Input) -> anyhow::Result<Job> {
         let (outline, action) = (&input.outline, self.options.action());
         let target = Target::find(connection, self.table, &outline.columns).await?;
         let mut earlier = self.earlier(connection, &target, &input).await?;
         let mut follows_notes = match action {
             None => !target.shows_written_rows(),
             Some(Action::Add) => true,
-            // A unique key finds the rows that the role may not read.
-            Some(Action::Skip) => target.has_policies || target.has_trigger,
+            // A unique key finds the rows that the role may not read, and those that a trigger has changed.
+            Some(Action::Skip) => (target.has_policies || target.has_trigger) && !target.enforces_key(),
             Some(Action::Replace) => false,
         };
         let (skipping, mut options) =
@@ -75,9 +73,6 @@ impl Destination<'_> {
         let is_repeated =
             follows_notes && (earlier.parts.contains(&WHOLE) || earlier.was_read_otherwise && action.is_none());
         if is_repeated {
-            if action == Some(Action::Skip) {
-                return Ok(None);
-            }
             ensure!(target.columns.iter().all(|column| column.is_readable), Unchecked);
             (options, follows_notes) = (&skipping, false);
         }
@@ -97,7 +92,7 @@ impl Destination<'_> {
         let (writer, parts) = Writer::new(target, input, comparison, options.action());
         let loaded = earlier.parts;
         let parts = parts.try_filter(move |part| std::future::ready(!loaded.contains(&part.number))).boxed();
-        Ok(Some(Job { writer, parts, remarks, follows_notes, can_resume }))
+        Ok(Job { writer, parts, remarks, follows_notes, can_resume })
     }
 
     /// Reads the notes about the input, or removes them if they no longer count.

@@ -3,7 +3,7 @@
 
 use super::connection::{Connection, texts};
 use super::input::{Input, PART_ROWS};
-use super::job::{Destination, Job, LOADED_BEFORE, Unchecked};
+use super::job::{Destination, Job, Unchecked};
 use super::notes::WHOLE;
 use super::say;
 use super::write::{BEGIN, Written};
@@ -65,10 +65,7 @@ pub async fn load_all(
     for plan in plans {
         let label = plan.source.label.clone();
         match destination.plan(&mut client, Input::of(plan, clients.len())).await {
-            Ok(Some(job)) => {
-                say(&format!("{label}: {}\n", load(&clients, job, destination).await.context(label.clone())?))
-            }
-            Ok(None) => say(&format!("{label}: {LOADED_BEFORE}\n")),
+            Ok(job) => say(&format!("{label}: {}\n", load(&clients, job, destination).await.context(label.clone())?)),
             // After an interruption, the same command must still reach the later files.
             Err(error) if error.is::<Unchecked>() => unchecked.push(label),
             Err(error) => return Err(error.context(label)),

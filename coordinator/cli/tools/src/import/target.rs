@@ -92,6 +92,11 @@ impl Target {
         !self.has_policies && !self.has_trigger && self.columns.iter().all(|column| column.is_readable)
     }
 
+    /// Whether the table itself keeps out a second copy of a row, whatever the role sees of the first.
+    pub fn enforces_key(&self) -> bool {
+        self.key.is_some() && self.has_arbiters
+    }
+
     /// Whether the role can see that the table has no rows.
     pub async fn is_empty(&self, connection: &mut dyn Connection) -> anyhow::Result<bool> {
         let can_tell = !self.has_policies && self.columns.iter().any(|column| column.is_readable);

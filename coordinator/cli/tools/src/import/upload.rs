@@ -6,7 +6,7 @@ use super::connection::{Connection, SqlError, texts};
 use super::existing::Existing;
 use super::fit::Fit;
 use super::input::{BATCH_BYTES, Input, Outline, Row, part_of, read_ahead};
-use super::job::{Destination, Job, LOADED_BEFORE};
+use super::job::{Destination, Job};
 use super::notes::{Notes, WHOLE};
 use super::options::LoadOptions;
 use super::table::Table;
@@ -124,9 +124,8 @@ impl Prepared {
                 .await
                 .context(label.clone())?
             {
-                None => self.report += &format!("{label}: {LOADED_BEFORE}\n"),
-                Some(job) if is_preview => self.report += &job.remarks,
-                Some(Job { writer, mut parts, remarks, .. }) => {
+                job if is_preview => self.report += &job.remarks,
+                Job { writer, mut parts, remarks, .. } => {
                     let mut written = Written::default();
                     while let Some(part) = parts.try_next().await? {
                         written += writer.write(connection, part).await.context(label.clone())?;

@@ -11,10 +11,14 @@ use anyhow::{Context, bail, ensure};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use proto::SqlState;
+use std::collections::HashSet;
 use syntax::literal;
 
 /// Each statement must see what other imports have committed before it.
 pub const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
+
+const UNRECOGNIZED: &str = "so the import cannot tell whether the table has them already. Give the table a unique key and say \
+    --duplicates skip, or say --duplicates add to add all rows";
 
 pub struct Writer {
     target: Target,
@@ -23,6 +27,8 @@ pub struct Writer {
     key: Vec<usize>,
     /// The table's unique keys find the rows that the role could not compare.
     uses_arbiters: bool,
+    /// See `Comparison::needs_proof`.
+    needs_proof: bool,
 }
 
 #[derive(Default)]
@@ -65,7 +71,7 @@ impl Writer {
     pub fn new(
         target: Target,
         Input { outline, parts }: Input,
-        Comparison { mut verdicts, key, is_partial, .. }: Comparison,
+        Comparison { mut verdicts, key, is_partial, needs_proof, .. }: Comparison,
         action: Option<Action>,
     ) -> (Writer, BoxStream<'static, anyhow::Result<Part>>) {
         let mut divide = move |rows: Vec<Row>| {
@@ -81,7 +87,8 @@ impl Writer {
             Ok(part)
         };
         let parts = parts().and_then(move |rows| std::future::ready(divide(rows))).fuse().boxed();
-        (Writer { uses_arbiters: is_partial && target.has_arbiters, target, outline, action, key }, parts)
+        let uses_arbiters = target.has_arbiters && (is_partial || target.has_trigger && action == Some(Action::Skip));
+        (Writer { target, outline, action, key, uses_arbiters, needs_proof }, parts)
     }
 
     /// # Errors
@@ -100,18 +107,24 @@ impl Writer {
 
     /// Returns how many rows the table has taken.
     async fn add(&self, connection: &mut dyn Connection, rows: &[Row]) -> anyhow::Result<u64> {
-        let into = format!("{} ({})", self.target.name, self.target.list(|_, column| quoted(&column.name)));
+        let (table, names) = (&self.target.name, self.target.list(|_, column| quoted(&column.name)));
         let mut refused = 0;
-        // COPY is faster, but it takes neither views, nor policies, nor `ON CONFLICT`.
-        if self.target.is_view || self.target.has_policies || self.uses_arbiters {
+        // COPY is faster, but it takes neither views, nor policies, nor `ON CONFLICT` and `RETURNING`.
+        if self.target.is_view || self.target.has_policies || self.uses_arbiters || self.needs_proof {
             let conflicts = if self.uses_arbiters { " ON CONFLICT DO NOTHING" } else { "" };
             for rows in batches(rows) {
-                let insert = format!("INSERT INTO {into} OVERRIDING SYSTEM VALUE VALUES {}{conflicts}", values(rows));
-                let count = connection.run(&insert).await.map_err(|error| self.explained(error, rows))?;
+                let values = values(rows);
+                let insert =
+                    format!("INSERT INTO {table} AS t ({names}) OVERRIDING SYSTEM VALUE VALUES {values}{conflicts}");
+                let inserted = match self.needs_proof {
+                    true => self.insert_with_proof(connection, &insert, rows).await,
+                    false => connection.run(&insert).await,
+                };
+                let count = inserted.map_err(|error| self.explained(error, rows))?;
                 refused += (rows.len() as u64).saturating_sub(count);
             }
         } else if !rows.is_empty() {
-            let copied = connection.copy(&format!("COPY {into} FROM STDIN"), copy_text(rows).into()).await;
+            let copied = connection.copy(&format!("COPY {table} ({names}) FROM STDIN"), copy_text(rows).into()).await;
             refused = (rows.len() as u64).saturating_sub(copied.map_err(|error| self.explained(error, rows))?);
         }
         if refused > 0 && self.uses_arbiters && self.action != Some(Action::Skip) {
@@ -123,6 +136,42 @@ impl Writer {
             bail!(SqlError::new(SqlState::UNIQUE_VIOLATION, text));
         }
         Ok(rows.len() as u64 - refused)
+    }
+
+    /// Runs the `INSERT` of these rows, and fails unless the role sees them with the keys that it gave them. Earlier copies would have
+    /// been hidden or changed in the same way. Returns how many rows the table has taken.
+    async fn insert_with_proof(
+        &self,
+        connection: &mut dyn Connection,
+        insert: &str,
+        rows: &[Row],
+    ) -> anyhow::Result<u64> {
+        let mut keys = HashSet::<Vec<Option<String>>>::new();
+        let converted = self.target.convert(connection, rows, |_, values| {
+            keys.insert(self.key.iter().map(|at| values[*at].map(str::to_owned)).collect());
+            Ok(())
+        });
+        converted.await?;
+        let columns = self.key.iter().map(|at| &self.target.columns[*at]);
+        let returned = columns.map(|column| column.comparable(&column.stored())).collect::<Vec<_>>().join(", ");
+        let (mut count, mut is_changed) = (0_u64, false);
+        let mut check = |row: &[Option<&str>]| {
+            count += 1;
+            is_changed |= !keys.contains(&Vec::from_iter(row.iter().map(|value| value.map(str::to_owned))));
+            Ok(())
+        };
+        let outcome = connection.read(&format!("{insert} RETURNING {returned}"), Vec::new(), &mut check).await;
+        outcome.map_err(|error| match SqlError::code_of(&error) {
+            Some(SqlState::INSUFFICIENT_PRIVILEGE) if self.target.has_policies => {
+                error.context(format!("row-level security refuses these rows, or it hides them, {UNRECOGNIZED}"))
+            }
+            _ => error,
+        })?;
+        ensure!(
+            !is_changed,
+            "the table's trigger changes these rows, {UNRECOGNIZED}. --key can also name columns that the trigger leaves alone"
+        );
+        Ok(count)
     }
 
     /// Completes an `UPDATE` or a `DELETE` of the stored rows that have the keys of these, and runs it. The rows of one statement

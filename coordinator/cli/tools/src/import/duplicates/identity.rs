@@ -11,6 +11,13 @@ const SAMPLE_VALUES: usize = 20_000;
 
 /// A column whose name ends in one of these words describes a reading, and changes when that is corrected.
 const REMARK_WORDS: &str = "status quality qc qualifier flag flags comment comments remark remarks note notes revision";
+/// So does one that has only these values.
+const STATES: &str = "on off ok yes no true false open closed good bad error fault alarm warning running stopped idle";
+/// A column of integers names a series if its name ends in one of these words.
+const SERIES_WORDS: &str =
+    "id no nr number serial sensor station device dev meter channel node site unit machine host port tag zone room";
+/// So does one that keeps its value for so many rows, in front of the readings.
+const CONSTANT_ROWS_MIN: usize = 20;
 
 /// Columns are given by their places in the file.
 pub struct Identity {
@@ -40,7 +47,12 @@ impl Identity {
         };
         let class = |at: usize| target.columns[at].class;
         let last_word = |at: usize| target.columns[at].name.rsplit('_').next();
-        let is_remark = |at: usize| REMARK_WORDS.split(' ').any(|word| Some(word) == last_word(at));
+        let is_named = |at: usize, words: &str| words.split(' ').any(|word| Some(word) == last_word(at));
+        let has_states = |at: usize| {
+            let is_state = |value: &str| STATES.split(' ').any(|state| state.eq_ignore_ascii_case(value));
+            sample.iter().all(|row| row.values[at].as_deref().is_some_and(is_state))
+        };
+        let is_remark = |at: usize| is_named(at, REMARK_WORDS) || has_states(at);
         let others = all.iter().filter(|at| **at != time && !new_columns.contains(at) && !is_remark(**at));
         let mut likely_key = vec![time];
         likely_key.extend(others.clone().filter(|at| class(**at) == Class::Label));
@@ -48,8 +60,11 @@ impl Identity {
         for &at in others.filter(|at| !matches!(class(**at), Class::Float | Class::Label)) {
             let count = distinct(&[&likely_key[..], &[at]].concat());
             let is_part = match (class(at), distinct(&[at])) {
-                // The file of one sensor has the same number in every row.
-                (Class::Integer, 1) => true,
+                // The file of one sensor has the same number in every row. But so may a reading, above all in few rows.
+                (Class::Integer, 1) => {
+                    let has_readings = (at + 1..all.len()).any(|later| later != time && class(later) != Class::Label);
+                    is_named(at, SERIES_WORDS) || sample.len() >= CONSTANT_ROWS_MIN && has_readings
+                }
                 // A series has several rows, unless the file has only one time. This is a row number or a measurement.
                 (_, values_count) if values_count == sample.len() && distinct(&[time]) > 1 => false,
                 _ => count > keys_count,

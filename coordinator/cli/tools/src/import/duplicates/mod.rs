@@ -13,7 +13,7 @@ pub use matching::{Verdict, Verdicts};
 
 use super::connection::{Connection, SqlError};
 use super::extent::Extent;
-use super::input::{Input, batches};
+use super::input::{Input, PART_ROWS, batches};
 use super::notes::Earlier;
 use super::options::{Action, LoadOptions};
 use super::target::Target;
@@ -35,6 +35,8 @@ pub struct Comparison {
     pub key: Vec<usize>,
     /// The table may have rows that the role could not compare.
     pub is_partial: bool,
+    /// The verdicts hold only if the role finds the rows that it adds, with the key that it gave them. The writer must check that.
+    pub needs_proof: bool,
     /// How many of the file's rows are not new.
     pub found_count: u64,
     /// Lines for the report.
@@ -79,11 +81,15 @@ pub async fn compare(
     let mut matching = Matching::new(loaded, action == Some(Action::Replace), temporary_bytes_max);
     let mut extent = Extent::new(target, identity.columns());
     let mut period = target.time.filter(|_| is_keyless).map(|at| Extent::new(target, &[at]));
+    let may_be_changed = target.has_trigger && !target.enforces_key() && target.can_read(&comparison.key);
+    let timed = Vec::from_iter(target.time.filter(|at| may_be_changed && target.can_read(&[*at])));
+    let mut same_times = Extent::new(target, &timed);
     while let Some(rows) = part {
         for rows in batches(&rows) {
             let converted = target.convert(connection, rows, |row, values| {
                 extent.add(values);
                 period.iter_mut().for_each(|period| period.add(values));
+                same_times.add(values);
                 matching.add_from_file(row.number, identity.hashes(values))
             });
             converted.await.with_context(|| input.outline.lines(rows))?;
@@ -113,8 +119,10 @@ pub async fn compare(
             identity.names(target)
         ));
     }
-    if target.has_trigger {
-        comparison.remarks.push("warning: rows that the table's trigger has changed are not recognized".to_owned());
+    if may_be_changed {
+        // Further rows of these times may be the file's own, which the trigger has changed.
+        let own_count = found_count + (loaded.len() * PART_ROWS) as u64;
+        comparison.needs_proof |= probes::count_in(connection, target, same_times, own_count + 1).await? > own_count;
     }
     Ok(Comparison { verdicts: Some(verdicts), found_count, ..comparison })
 }
@@ -152,7 +160,8 @@ fn limits(target: &Target, identity: &Identity, options: &LoadOptions) -> anyhow
         }
     };
     let (is_partial, remarks) = (warning.is_some(), Vec::from_iter(warning.filter(|_| !is_enforced)));
-    Ok(Comparison { verdicts: None, key, is_partial, found_count: 0, remarks })
+    let needs_proof = target.has_policies && action.is_some() && hidden.is_none() && !target.enforces_key();
+    Ok(Comparison { verdicts: None, key, is_partial, needs_proof, found_count: 0, remarks })
 }
 
 async fn read_stored(
