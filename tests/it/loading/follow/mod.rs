@@ -328,6 +328,12 @@ async fn a_repeated_import_takes_or_names_later_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn a_repeated_import_names_a_changed_generated_column() {
+    run("generated.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs PostgreSQL 18: set SERIATIM_REFERENCE"]
 async fn narrow_memberships_and_createrole_do_not_widen() {
     run("memberships.sql").await;

@@ -6,12 +6,13 @@
 //! 3. The other definitions follow, then the buckets of continuous `aggregates` with their `history`, then privileges and jobs.
 //! 4. Both `catalogs` are compared. Whatever is missing or different is among the `omissions`.
 //!
-//! Steps and `writes` that call other roles' code run in a `sandbox`.
+//! Steps and `writes` that call other roles' code run in a `sandbox`. The `expressions` of generated columns are compared by themselves.
 
 mod aggregates;
 mod catalogs;
 mod contents;
 mod digest;
+mod expressions;
 mod follow;
 mod history;
 mod omissions;
@@ -194,6 +195,7 @@ async fn complete(
     spreading::suggest(&mut &target.client, None).await;
     contents::check_views(source, target, &mut omissions).await?;
     catalogs.compare(target, Scope::Everything, &mut omissions).await?;
+    expressions::compare(source, target, &mut omissions).await?;
     for [id, job, database] in texts::<3>(&mut &target.client, PAUSED_JOBS).await? {
         // A job that differs from the source's may delete what that keeps.
         let state = match omissions.has_difference() {
