@@ -48,6 +48,21 @@ class FromExports(unittest.TestCase):
         for table in ["cpu", "mem"]:
             self.assertEqual(self.db.contents(table), agents.contents(table))
 
+    def test_an_interrupted_import_brings_back_what_was_deleted_meanwhile(self) -> None:
+        # The importer takes a note after 200,000 points.
+        count = 200_010
+        path = export("".join(f"m,host=h{at % 3} v={at}i {ns(at // 3)}\n" for at in range(count)))
+
+        def refuse(request: Request) -> Answer | None:
+            return (403, b"") if b"v=200000i" in request.body else None
+
+        self.db.run(path, "--points", via=proxy(self.server.port, refuse), code=1)
+        said = self.db.run(path, "--points", via=proxy(self.server.port, refuse), code=1)
+        self.assertIn("200000 values were stored by earlier runs", said)
+        self.db.sql("DELETE FROM m WHERE v = 100000")
+        self.db.run(path, "--points")
+        self.assertEqual(self.db.sql("SELECT count(*), sum(v) FROM m"), [(count, sum(range(count)))])
+
     def test_a_row_is_written_once_although_its_fields_are_far_apart(self) -> None:
         path = export("".join(f"m,host=a f{field}={at}i {ns(at)}\n" for field in range(30) for at in range(2000)))
         self.assertIn("60000 values read, 60000 stored", self.db.run(path, "--points"))

@@ -1,9 +1,12 @@
 //! Streams files of line protocol. A first pass finds their policies and types, and a second one sends the points. The values of a
 //! field keep their order, because an export lists one that was overwritten before the one that replaced it.
+//!
+//! After an interruption, a pass between these two finds how many of the noted steps are still stored. All later points are sent.
 
 use super::fields::{Keys, Kind, Placement};
+use super::footprint::{Footprint, entry};
 use super::merger::Merger;
-use super::progress::{Progress, stored_rows};
+use super::progress::Progress;
 use super::report::{Report, Tally, list_left_out, say};
 use super::sender::Sender;
 use super::target::Target;
@@ -46,11 +49,10 @@ struct Found {
     first_ns: i64,
     last_ns: i64,
     values_count: usize,
-    /// How many points come before its first.
-    position: i64,
-    /// The time of that one.
-    opening_ns: i64,
 }
+
+/// For each measurement, by its policy and name: where its values go, and how many fields it has.
+type Placements<'a> = BTreeMap<&'a str, BTreeMap<&'a str, (Placement, usize)>>;
 
 /// The second pass.
 struct Copier<'a> {
@@ -63,6 +65,7 @@ struct Copier<'a> {
     due: Range<i64>,
     /// Those that have been read since the last note.
     step: Range<i64>,
+    footprint: Footprint,
 }
 
 /// What a pass knows apart from the points.
@@ -87,20 +90,14 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
     );
     let source = format!("{:032x} {}", first.digest.digest128(), args.read.unit_ns()?.unwrap_or(1));
     let mut progress = Progress::read(&mut target, &source, "points").await?;
-    // Notes only continue an import that was interrupted, and only while its tables have their first points.
-    let (mut placements, (mut start, mut earlier)) = (BTreeMap::<_, BTreeMap<_, _>>::new(), progress.steps());
-    let mut can_resume = start < survey.points_count;
+    let mut placements = Placements::new();
     for (policy, measurements) in &survey.measurements {
         let is_default = policy.is_empty() || policy == args.points.default_policy.as_deref().unwrap_or("autogen");
         let schema = target.schema_of(policy, is_default).await?;
-        for (name, Found { keys, first_ns, last_ns, values_count, position, opening_ns }) in measurements {
+        for (name, Found { keys, first_ns, last_ns, values_count }) in measurements {
             let table = Table { schema: schema.clone(), name: name.clone() };
             say(&format!("{}: {values_count} values, from {} to {}", table.sql(), shown(*first_ns), shown(*last_ns)));
             let columns = target.check(&table, *first_ns).await?;
-            if can_resume && *position < start {
-                let stored = stored_rows(&mut target, &table, &(*opening_ns..opening_ns.saturating_add(1))).await?;
-                can_resume = stored.is_some_and(|(_, count)| count > 0);
-            }
             placements
                 .entry(policy.as_str())
                 .or_default()
@@ -108,19 +105,17 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         }
     }
     let Some(sender) = sender else { return Ok(()) };
-    if !can_resume {
-        progress.forget(&mut target).await?;
-        (start, earlier) = (0, 0);
-    }
+    let (start, earlier) = stored_points(&mut target, &progress, &placements).await?;
+    // A step that is sent again may overwrite the values of later ones.
+    progress.forget_after(&mut target, start).await?;
     let (mut report, mut position) = (Report::new()?, 0);
     report.tally = Tally { earlier, ..first.unread };
-    let (due, step) = (start..survey.points_count, start..start);
-    let mut copier = Copier { target, sender, progress, report, merger: None, due, step };
+    let (due, step, footprint) = (start..survey.points_count, start..start, Footprint::default());
+    let mut copier = Copier { target, sender, progress, report, merger: None, due, step, footprint };
     let second = Pass::run(args, async |section, line| {
         position += 1;
         if position > start {
-            let (placement, fields_count) =
-                placements.get(section.policy.as_str()).and_then(|all| all.get(&*line.measurement)).context(CHANGED)?;
+            let (placement, fields_count) = placement_of(&placements, section, line)?;
             copier.add(placement, line.fields.len() == 1 && *fields_count > 1, line).await?;
         }
         Ok(())
@@ -131,6 +126,43 @@ pub async fn run(args: &Import) -> anyhow::Result<()> {
         Err(error) => Err(error),
     };
     copier.report.finish(outcome)
+}
+
+/// How many of the first points an interrupted run has stored that are still there, and how many values they have.
+async fn stored_points(
+    target: &mut Target<'_>,
+    progress: &Progress,
+    placements: &Placements<'_>,
+) -> anyhow::Result<(i64, u64)> {
+    let (mut step, mut footprint, args) = (progress.step_at(0), Footprint::default(), target.args);
+    let (mut position, mut stored) = (0, (0, 0));
+    if step.is_some() {
+        let pass = Pass::run(args, async |section, line| {
+            let Some((end, seal)) = step else { return Ok(()) };
+            let (placement, _) = placement_of(placements, section, line)?;
+            placement.fit(line)?;
+            footprint.add(&placement.route, line);
+            position += 1;
+            if position == end {
+                let done = std::mem::take(&mut footprint);
+                step = None;
+                if done.seal(target).await? == Some(seal) {
+                    (step, stored) = (progress.step_at(end), (end, stored.1 + done.values_count));
+                }
+            }
+            Ok(())
+        });
+        pass.await?;
+    }
+    Ok(stored)
+}
+
+fn placement_of<'a>(
+    placements: &'a Placements<'_>,
+    section: &Section,
+    line: &Line<'_>,
+) -> anyhow::Result<&'a (Placement, usize)> {
+    placements.get(section.policy.as_str()).and_then(|all| all.get(&*line.measurement)).context(CHANGED)
 }
 
 impl Copier<'_> {
@@ -145,6 +177,7 @@ impl Copier<'_> {
             self.end_step().await?;
         }
         self.step.end += 1;
+        self.footprint.add(route, line);
         match is_partial {
             true => self.merger.get_or_insert_with(|| Merger::new(route, line)).add(line),
             false => self.sender.push_line(route, line).await,
@@ -156,8 +189,14 @@ impl Copier<'_> {
             merger.send(&mut self.sender).await?;
         }
         let tally = self.sender.finish().await?;
-        if tally.left_out.is_empty() {
-            self.progress.note(&mut self.target, &self.step, tally.stored.cast_signed()).await?;
+        let footprint = std::mem::take(&mut self.footprint);
+        if self.step.end == self.due.end {
+            // Notes only continue an import that was interrupted.
+            self.progress.forget_after(&mut self.target, 0).await?;
+        } else if tally.left_out.is_empty()
+            && let Some(seal) = footprint.seal(&mut self.target).await?
+        {
+            self.progress.note(&mut self.target, &self.step, seal).await?;
         }
         self.report.advance(tally, share(&self.due, self.step.end));
         self.step.start = self.step.end;
@@ -170,14 +209,7 @@ impl Survey {
         if !self.databases.contains(&section.database) {
             self.databases.insert(section.database.clone());
         }
-        let new = || Found {
-            keys: Keys::default(),
-            first_ns: i64::MAX,
-            last_ns: i64::MIN,
-            values_count: 0,
-            position: self.points_count,
-            opening_ns: line.time_ns,
-        };
+        let new = || Found { keys: Keys::default(), first_ns: i64::MAX, last_ns: i64::MIN, values_count: 0 };
         let found = entry(entry(&mut self.measurements, &section.policy, BTreeMap::new), &line.measurement, new);
         let Keys { fields, tags } = &mut found.keys;
         let known_count = fields.len() + tags.len();
@@ -218,14 +250,6 @@ impl Survey {
         );
         Ok(())
     }
-}
-
-/// Copies the name only if it is new.
-fn entry<'a, T>(map: &'a mut BTreeMap<String, T>, name: &str, new: impl FnOnce() -> T) -> &'a mut T {
-    if !map.contains_key(name) {
-        map.insert(name.to_owned(), new());
-    }
-    map.get_mut(name).expect("it has just been inserted")
 }
 
 impl Pass {

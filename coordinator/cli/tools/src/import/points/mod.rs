@@ -3,7 +3,7 @@
 //!
 //! A server is read in `windows` of time, through an `endpoint`. `fields` decides where a field of several types goes, and `answer`
 //! reads InfluxDB's JSON. The `merger` joins the fields of an export's points. Over SQL, the `target` is checked, and has the notes on
-//! the `progress`. The `report` counts.
+//! the `progress`, which an export checks by the `footprint` of its points. The `report` counts.
 //!
 //! Invariants
 //! - A point that is sent again overwrites itself, so any part may be repeated. A table in which it would not is refused.
@@ -15,6 +15,7 @@ mod answer;
 mod endpoint;
 mod export;
 mod fields;
+mod footprint;
 mod influx;
 mod merger;
 mod progress;

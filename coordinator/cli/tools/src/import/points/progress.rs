@@ -1,14 +1,14 @@
 //! The notes on what earlier runs have copied. A note never stands for the points themselves: they may have changed on either side.
 //!
-//! A window of a server is noted with a *seal*: a digest of its points, and of the table and the number of rows that it had in
+//! A window of a server is noted with a *seal*: a digest of its points, and of the table and the number of values that it had in
 //! that time. A later run reads the window without sending it, and sends it only if it then comes to another seal.
-//! An export is noted in steps of lines, each with the number of its values.
+//! An export is noted in steps of lines, each with the seal of its `footprint`.
 
 use super::report::Tally;
 use super::target::Target;
 use super::windows::shown;
 use crate::import::connection::SqlError;
-use crate::import::table::Table;
+use crate::import::table::{Table, quoted};
 use lineprotocol::TIME;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 pub struct Progress {
     /// Their `contents`. The `target` of each is its start, and the `part` its end.
     key: String,
-    /// The end and the seal or count of each note, by its start.
+    /// The end and the seal of each note, by its start.
     noted: BTreeMap<i64, (i64, i64)>,
 }
 
@@ -28,7 +28,7 @@ impl Progress {
         let key = literal(&format!("{} {part}", target.args.points.noted(source)));
         let mut progress = Progress { key, noted: BTreeMap::new() };
         if target.args.load.again {
-            progress.forget(target).await?;
+            progress.forget_after(target, i64::MIN).await?;
         } else if let Some(notes) = target.notes_name() {
             let query = format!("SELECT target, part::text, rows::text FROM {notes} WHERE contents = {}", progress.key);
             for [start, end, value] in target.rows::<3>(&query).await? {
@@ -38,10 +38,11 @@ impl Progress {
         Ok(progress)
     }
 
-    pub async fn forget(&mut self, target: &mut Target<'_>) -> anyhow::Result<()> {
-        self.noted.clear();
+    /// Removes the notes that end after this position.
+    pub async fn forget_after(&mut self, target: &mut Target<'_>, position: i64) -> anyhow::Result<()> {
+        self.noted.retain(|_, (end, _)| *end <= position);
         let Some(notes) = target.notes_name() else { return Ok(()) };
-        target.run(&format!("DELETE FROM {notes} WHERE contents = {}", self.key)).await
+        target.run(&format!("DELETE FROM {notes} WHERE contents = {} AND part > '{position}'", self.key)).await
     }
 
     pub async fn note(&self, target: &mut Target<'_>, range: &Range<i64>, value: i64) -> anyhow::Result<()> {
@@ -54,15 +55,9 @@ impl Progress {
         target.run(&statements).await
     }
 
-    /// How far the steps of an export reach without a gap, and how many values they have.
-    pub fn steps(&self) -> (i64, u64) {
-        let (mut position, mut values_count) = (0, 0);
-        for (start, (end, count)) in &self.noted {
-            if *start == position {
-                (position, values_count) = (*end, values_count + count.unsigned_abs());
-            }
-        }
-        (position, values_count)
+    /// The end and the seal of the step of an export that begins here.
+    pub fn step_at(&self, start: i64) -> Option<(i64, i64)> {
+        self.noted.get(&start).copied()
     }
 
     /// The window to read instead of the `wanted` one, so that it matches those of earlier runs. It ends by `end_max`.
@@ -91,7 +86,7 @@ impl Progress {
         let noted = self.noted.remove(&window.start).map(|(_, seal)| seal);
         let mut seal = None;
         if tally.left_out.is_empty() && tally.earlier + tally.stored > 0 {
-            let stored = stored_rows(target, table, window).await?;
+            let stored = stored_values(target, table, window).await?;
             seal =
                 stored.map(|(oid, count)| xxh3_64(format!("{} {oid} {count}", tally.digest).as_bytes()).cast_signed());
         }
@@ -105,21 +100,27 @@ impl Progress {
     }
 }
 
-/// The table's oid, and how many rows it has in these times. `None` if it is missing, or the role may not read it.
-pub async fn stored_rows(
+/// The table's oid, and how many values it has in these times. `None` if it is missing, or the role may not read it.
+async fn stored_values(
     target: &mut Target<'_>,
     table: &Table,
     times: &Range<i64>,
 ) -> anyhow::Result<Option<(String, u64)>> {
     // A row has the microsecond in which its point lies.
     let [first, last] = [times.start, times.end - 1].map(|ns| shown(ns.saturating_sub(ns.rem_euclid(1000))));
+    let columns = target.columns(table).await?;
+    let counts = Vec::from_iter(columns.iter().map(|[name, _]| format!("pg_catalog.count({})", quoted(name))));
     let query = format!(
-        "SELECT {}::regclass::oid::text, pg_catalog.count(*)::text FROM {} WHERE \"{TIME}\" BETWEEN '{first}' AND '{last}'",
+        "SELECT {}::regclass::oid::text, ARRAY[{}]::bigint[]::text FROM {} WHERE \"{TIME}\" BETWEEN '{first}' AND '{last}'",
         literal(&table.sql()),
+        counts.join(", "),
         table.sql()
     );
     match target.rows::<2>(&query).await {
-        Ok(mut rows) => Ok(rows.pop().and_then(|[oid, count]| Some((oid, count.parse().ok()?)))),
+        // A sum stays the same when later points add columns.
+        Ok(mut rows) => Ok(rows.pop().map(|[oid, counts]| {
+            (oid, counts.split(['{', ',', '}']).filter_map(|count| count.parse::<u64>().ok()).sum::<u64>())
+        })),
         Err(error) if SqlError::code_of(&error).is_some_and(|code| code.class() == "42") => Ok(None),
         Err(error) => Err(error),
     }
