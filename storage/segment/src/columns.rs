@@ -12,8 +12,10 @@
 //!   DECIMAL(38,k). `trimmed/<k>`: their places differ, k at most, and none ends in a zero. Values that are neither (NaN,
 //!   infinities, more than 38 digits, `1.50` beside `2`) keep the whole column as those bytes. A DECIMAL(38,16) without a
 //!   word is such a column too, of the formats up to 3, where all were trimmed.
+//! - `digits`: a `numeric` column of a segment for the tier, as text. It has no statistics, because texts sort in another order.
 
 use crate::decimals;
+use crate::digits;
 use crate::error::Result;
 use arrow::array::{
     Array, ArrayRef, AsArray, Decimal64Array, FixedSizeBinaryArray, FixedSizeBinaryBuilder, Float64Array,
@@ -32,6 +34,7 @@ use proto::data_node::FIELD_ID;
 use std::sync::Arc;
 
 const STORED: &str = "seriatim.stored";
+const DIGITS: &str = "digits";
 /// Decimal places tried; beyond them a column of floats is not made of decimals that someone typed.
 const SCALE_MAX: u8 = 12;
 const DECIMAL_PRECISION: u8 = 18;
@@ -48,6 +51,7 @@ pub(super) enum Stored {
     FloatWithNan,
     Interval,
     Numeric { trimmed: bool },
+    Digits,
 }
 
 /// A column of an open segment.
@@ -66,6 +70,7 @@ impl StoredColumn {
         let scale = |text: &str| text.parse::<u8>().ok().filter(|scale| *scale <= SCALE_MAX);
         let stored = match field.metadata().get(STORED).map(|text| text.as_str()) {
             None => Some(Stored::Plain),
+            Some(DIGITS) => Some(Stored::Digits),
             Some("nan") => Some(Stored::FloatWithNan),
             Some("interval" | "intervals") => Some(Stored::Interval),
             Some(text) => match text.split_once('/') {
@@ -112,11 +117,11 @@ pub fn comparable(data_type: &DataType) -> bool {
 }
 
 /// The form in which a column of a whole segment is written.
-pub(super) fn store(field: &Field, array: &ArrayRef, keeps_floats: bool) -> (Field, ArrayRef) {
+pub(super) fn store(field: &Field, array: &ArrayRef, is_shared: bool) -> (Field, ArrayRef) {
     let (text, array) = match field.data_type() {
         DataType::Float64 => {
             let values = array.as_primitive::<Float64Type>();
-            match (!keeps_floats).then(|| as_decimals(values)).flatten() {
+            match (!is_shared).then(|| as_decimals(values)).flatten() {
                 Some((k, decimals)) => (Some(format!("f64/{k}")), decimals),
                 None => (values.iter().flatten().any(f64::is_nan).then(|| "nan".to_owned()), Arc::clone(array)),
             }
@@ -124,7 +129,7 @@ pub(super) fn store(field: &Field, array: &ArrayRef, keeps_floats: bool) -> (Fie
         DataType::Float32 => {
             let values = array.as_primitive::<Float32Type>();
             let same = |v: f64, k: (i64, u8)| (unscale(k.0, k.1) as f32).to_bits() == (v as f32).to_bits();
-            match (!keeps_floats).then(|| scaled(values.iter().flatten().map(f64::from), same)).flatten() {
+            match (!is_shared).then(|| scaled(values.iter().flatten().map(f64::from), same)).flatten() {
                 Some(k) => (Some(format!("f32/{k}")), to_decimal(values.iter().map(|v| v.map(f64::from)), k)),
                 None => (values.iter().flatten().any(f32::is_nan).then(|| "nan".to_owned()), Arc::clone(array)),
             }
@@ -135,6 +140,10 @@ pub(super) fn store(field: &Field, array: &ArrayRef, keeps_floats: bool) -> (Fie
         DataType::List(_) if has_intervals(field.data_type()) => {
             (Some("intervals".to_owned()), with_elements(array, |values| interval_bytes(values.as_primitive())))
         }
+        DataType::BinaryView if is_shared => match digits::of_numerics(array.as_binary_view()) {
+            Some(texts) => (Some(DIGITS.to_owned()), texts),
+            None => (None, Arc::clone(array)),
+        },
         DataType::BinaryView => match decimals::of_numerics(array.as_binary_view()) {
             Some((decimals, form)) => (Some(form), decimals),
             None => (None, Arc::clone(array)),
@@ -161,6 +170,7 @@ pub(super) fn restore(stored: Stored, array: ArrayRef) -> ArrayRef {
         }
         Stored::Interval => with_elements(&array, |bytes| Arc::new(intervals(bytes.as_fixed_size_binary()))),
         Stored::Numeric { trimmed } => decimals::to_numerics(&array, trimmed),
+        Stored::Digits => digits::to_numerics(array.as_string::<i32>()),
     }
 }
 
@@ -174,8 +184,13 @@ pub(super) fn restored_type(stored: Stored, data_type: &DataType) -> DataType {
             DataType::List(element) => DataType::List(retyped(element, restored_type(stored, element.data_type()))),
             _ => DataType::Interval(IntervalUnit::MonthDayNano),
         },
-        Stored::Numeric { .. } => DataType::BinaryView,
+        Stored::Numeric { .. } | Stored::Digits => DataType::BinaryView,
     }
+}
+
+/// Whether a stored field has numbers as texts, which do not sort as the numbers do.
+pub(super) fn has_digits(stored: &Field) -> bool {
+    stored.metadata().get(STORED).is_some_and(|word| word.as_str() == DIGITS)
 }
 
 /// The value an integer of a scaled column stands for.
@@ -233,6 +248,7 @@ pub(super) fn set_properties(properties: WriterPropertiesBuilder, field: &Field)
             }
         }
         Decimal128(..) | FixedSizeBinary(_) => properties.set_column_encoding(path(), Encoding::PLAIN),
+        Utf8 if has_digits(field) => properties.set_column_statistics_enabled(path(), EnabledStatistics::None),
         _ => properties,
     }
     .set_column_compression(path(), Compression::ZSTD(ZstdLevel::default()))

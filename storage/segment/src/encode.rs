@@ -60,8 +60,8 @@ impl<'a> Column<'a> {
     }
 
     /// The field and the column in the form that is written.
-    pub(super) fn stored(self, field: &Field, keeps_floats: bool) -> (Field, Column<'a>) {
-        let (field, values) = store(field, &self.values, keeps_floats);
+    pub(super) fn stored(self, field: &Field, is_shared: bool) -> (Field, Column<'a>) {
+        let (field, values) = store(field, &self.values, is_shared);
         assert!(field.is_nullable() || values.null_count() == 0, "each batch has checked its NULLs");
         let field = if self.entries.is_some() { field.with_data_type(DataType::Utf8) } else { field };
         (field, Column { values, entries: self.entries })
@@ -176,7 +176,8 @@ impl Encoded {
 pub(super) fn properties(schema: &Schema, sort: &[usize]) -> WriterPropertiesBuilder {
     let sorted_by =
         |column: &usize| SortingColumn { column_idx: *column as i32, descending: false, nulls_first: false };
-    let sorting = sort.iter().map(sorted_by).collect::<Vec<_>>();
+    let sorting =
+        sort.iter().take_while(|at| !crate::columns::has_digits(schema.field(**at))).map(sorted_by).collect::<Vec<_>>();
     let properties = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_2_0)
         // In the form that parquet.thrift wants: other readers look in it for versions with known faults.

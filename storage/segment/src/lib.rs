@@ -36,6 +36,7 @@ mod blocks;
 mod check;
 mod columns;
 mod dictionary;
+mod digits;
 mod directory;
 mod dump;
 mod encode;

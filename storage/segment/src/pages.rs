@@ -378,7 +378,7 @@ fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
         Float64 => Some(Form::Floats { bytes: 8 }),
         Float32 => Some(Form::Floats { bytes: 4 }),
         Boolean => Some(Form::Booleans),
-        Utf8 => Some(Form::Text),
+        Utf8 if stored == Stored::Plain => Some(Form::Text),
         _ => None,
     }
 }

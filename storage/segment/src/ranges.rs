@@ -104,7 +104,7 @@ impl SegmentRecord {
             let (column, ty) = (StoredColumn::of(field).ok()?, field.data_type());
             let id = column.id.filter(|id| matches!(self.bounds(time, *id), Bounds::Unknown))?;
             let is_integer = comparable(ty) && ty.is_primitive() && !ty.is_floating();
-            (is_integer || *ty == DataType::Utf8).then_some(())?;
+            (is_integer || *ty == DataType::Utf8 && !crate::columns::has_digits(field)).then_some(())?;
             match hull(groups, roots.binary_search(&root).ok()?, &column) {
                 Bounds::Null if is_integer || self.sort.contains(&id) => Some((id, None)),
                 Bounds::Within(ScalarRef::Int(min), ScalarRef::Int(max)) => Some((id, Some(KeyRange::Int(min, max)))),

@@ -100,8 +100,8 @@ pub fn same_seq(seq: CommitSeq, rows: usize) -> Seqs {
 pub struct Destination {
     /// A segment of a window is not cut into slices of time.
     pub window: Option<WindowPlace>,
-    /// Other programs read it together with more files, and cast all to the types of the first. So its floats stay floats, which
-    /// takes more room than decimals of a scale that its own values decide.
+    /// Other programs read it together with more files, and cast all to the types of the first. So its floats stay floats and
+    /// its numerics become texts, which takes more room than decimals of a scale that its own values decide.
     pub is_shared: bool,
 }
 

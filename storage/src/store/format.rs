@@ -10,7 +10,7 @@ use vfs::{Vfs, read_all};
 
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.
-/// 7: chunks have dropped columns, which the identities of their rows leave out.
+/// 7: chunks have dropped columns, which the identities of their rows leave out. The tier has `numeric` as text.
 const FORMAT: Window = Window { previous: 6, current: 7 };
 const FILE: &str = "FORMAT";
 const NEW_FILE: &str = "FORMAT.new";
@@ -31,6 +31,11 @@ impl Store {
 }
 
 impl Core {
+    /// Whether the cluster has been finalized, so that no earlier release reads this store's files.
+    pub(super) fn has_current_format(&self) -> bool {
+        self.format.load(Ordering::SeqCst) >= FORMAT.current
+    }
+
     fn raise_format(&self, format: u32) -> Result<()> {
         self.check()?;
         // Every handshake comes here, and must neither wait for an edit of the manifest nor fail on a full disk.

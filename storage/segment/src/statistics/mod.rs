@@ -57,6 +57,8 @@ fn check_sorting(segment: &OpenSegment, group: usize) -> Result<(), String> {
         let column_idx = place(*id).map_or(-1, |at| at as i32);
         SortingColumn { column_idx, descending: false, nulls_first: false }
     });
+    let has_digits = |at: usize| crate::columns::has_digits(segment.metadata.schema().field(at));
+    let sorted = sorted.take_while(|column| !usize::try_from(column.column_idx).is_ok_and(has_digits));
     let (listed, told) = (sorted.collect::<Vec<_>>(), segment.parquet().row_group(group).sorting_columns());
     match told.map_or(&[][..], |told| told) == listed {
         true => Ok(()),

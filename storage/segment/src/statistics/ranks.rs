@@ -54,7 +54,7 @@ impl OpenSegment {
         let (schema, stored) = (self.metadata.schema(), self.columns[root].stored);
         let field = schema.field(root);
         // The bytes of a numeric may have been shortened, and are then no numeric.
-        let is_ordered = !matches!(stored, Stored::FloatWithNan | Stored::Interval)
+        let is_ordered = !matches!(stored, Stored::FloatWithNan | Stored::Interval | Stored::Digits)
             && *field.data_type() != DataType::BinaryView
             && !ty.is_nested()
             && SortKey::is_kept(&restored_type(stored, field.data_type()), ty);
