@@ -1,8 +1,12 @@
 //! Deleted means gone: these tests search the bytes and the decoded pages of every file for values that were deleted.
 
 use crate::backups::backup::{layers, run};
-use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir, until_true};
+use crate::cluster::{Cluster, Machines, Member, Session, Shape, scratch_dir, until_true};
 use crate::replicas::{until, until_whole, verify_all};
+use crate::tiers::bucket::Bucket;
+use crate::tiers::start_three;
+use futures::TryStreamExt;
+use object_store::{GetOptions, ObjectStore};
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -34,9 +38,12 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
-/// The file's bytes, and the decompressed pages of a Parquet file. Those have each text as it is.
 fn contents(path: &Path) -> Vec<u8> {
-    let mut all = std::fs::read(path).unwrap_or_default();
+    with_pages(std::fs::read(path).unwrap_or_default())
+}
+
+/// Adds the decompressed pages to the bytes of a Parquet file. Those have each text as it is.
+fn with_pages(mut all: Vec<u8>) -> Vec<u8> {
     let Ok(reader) = SerializedFileReader::new(bytes::Bytes::from(all.clone())) else { return all };
     for at in 0..reader.num_row_groups() {
         let group = reader.get_row_group(at).unwrap();
@@ -51,10 +58,26 @@ fn contents(path: &Path) -> Vec<u8> {
 fn stored_secrets(cluster: &Cluster) -> BTreeSet<&'static str> {
     let coordinator = cluster.data_dir(Member::Coordinator(0));
     let is_root = |dir: &&Path| dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("seriatim-it-"));
+    secrets_below(coordinator.ancestors().find(is_root).unwrap())
+}
+
+fn secrets_below(dir: &Path) -> BTreeSet<&'static str> {
+    files(dir).iter().flat_map(|path| secrets_in(&contents(path))).collect()
+}
+
+fn secrets_in(bytes: &[u8]) -> Vec<&'static str> {
+    let text = String::from_utf8_lossy(bytes);
+    SECRETS.into_iter().filter(|secret| text.contains(&format!("secret-{secret}"))).collect()
+}
+
+/// Objects may go while they are listed.
+async fn secrets_in_bucket(bucket: &Bucket) -> BTreeSet<&'static str> {
     let mut found = BTreeSet::new();
-    for path in files(coordinator.ancestors().find(is_root).unwrap()) {
-        let text = String::from_utf8_lossy(&contents(&path)).into_owned();
-        found.extend(SECRETS.into_iter().filter(|secret| text.contains(&format!("secret-{secret}"))));
+    for object in bucket.objects.list(None).try_collect::<Vec<_>>().await.unwrap() {
+        match bucket.objects.get_opts(&object.location, GetOptions::default()).await {
+            Err(object_store::Error::NotFound { .. }) => {}
+            answer => found.extend(secrets_in(&with_pages(answer.unwrap().bytes().await.unwrap().to_vec()))),
+        }
     }
     found
 }
@@ -136,6 +159,72 @@ async fn deleted_values_leave_an_idle_cluster_and_its_tier_across_a_restart() {
     let session = cluster.connect_after_recovery().await;
     until(&session, LEFT, &[]).await;
     check_live_rows(&session).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn vacuum_full_at_a_follower_leaves_no_deleted_value_on_any_of_three_servers() {
+    let (machines, [_, follower, _]) = Machines::three(&[]).await;
+    let session = machines.until(follower, Machines::THREE_UP).await;
+    run_all(&session, &TABLES).await;
+    run_all(&session, &DELETIONS).await;
+    assert_eq!(secrets_below(machines.dir.path()), SECRETS[..7].iter().copied().collect());
+    session.take_notices();
+    session.run("VACUUM FULL").await;
+    assert_eq!(Vec::from_iter(session.take_notices().iter().map(ToString::to_string)), [""; 0]);
+    assert_eq!(secrets_below(machines.dir.path()), BTreeSet::new());
+    check_live_rows(&session).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow: it needs an election and an S3 server"]
+async fn deleted_values_leave_three_servers_and_s3_across_a_change_of_leader() {
+    let bucket = Bucket::start();
+    let mut machines = bucket.machines(&["--purge-within", "3s", "--tier-keep", "2s"]);
+    let session = start_three(&mut machines).await;
+    run_all(&session, &TABLES).await;
+    session.run("CREATE TABLE gone (v text); INSERT INTO gone VALUES ('secret-dropped')").await;
+    session.run("SELECT tier_chunk(c) FROM show_chunks('t', older_than => 1000) c").await;
+    until(&session, "SELECT count(*) FROM timescaledb_osm.tiered_chunks", &["1"]).await;
+    // This fills the caches of the tier.
+    run_all(&session, &["SELECT * FROM t", "SELECT * FROM seriatim.verify_replicas('t')"]).await;
+    assert_eq!(secrets_in_bucket(&bucket).await, BTreeSet::from(["sealed", "indexed", "column"]));
+    run_all(&session, &DELETIONS).await;
+    session.run("DROP TABLE gone").await;
+
+    let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
+    machines.take(leader).kill();
+    machines.until((leader + 1) % 3, "SELECT NOT bool_and(node_up) FROM timescaledb_information.data_node").await;
+    machines.start(leader);
+    let session = machines.until(leader, Machines::THREE_UP).await;
+    until(&session, LEFT, &[]).await;
+    until_true("the bucket has no deleted value", async || secrets_in_bucket(&bucket).await.is_empty()).await;
+    until_true("no server has a deleted value", async || secrets_below(machines.dir.path()).is_empty()).await;
+    check_live_rows(&session).await;
+}
+
+/// A cursor knows a row that has moved by a hash of its values, and a purge takes dropped columns out of that hash.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_purge_never_makes_a_cursor_return_a_row_that_its_transaction_has_deleted() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (session, other) = (cluster.connect().await, cluster.connect().await);
+    other.run("CREATE TABLE unrelated (n int)").await;
+    for is_purged in [false, true] {
+        session
+            .run("CREATE TABLE t (id int PRIMARY KEY, note text); INSERT INTO t SELECT generate_series(1, 3), 'x'")
+            .await;
+        session.run("ALTER TABLE t DROP note").await;
+        session.run("BEGIN; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id FOR UPDATE").await;
+        // This seals the rows of all tables.
+        other.run("VACUUM FULL unrelated").await;
+        session.run("DELETE FROM t WHERE id = 2").await;
+        if is_purged {
+            other.run("VACUUM FULL t").await;
+            assert_eq!(session.code("FETCH ALL c").await, "0A000");
+        } else {
+            assert_eq!(session.lines("FETCH ALL c").await, ["1", "3"]);
+        }
+        run_all(&session, &["ROLLBACK", "DROP TABLE t"]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
