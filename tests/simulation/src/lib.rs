@@ -5,8 +5,8 @@
 //!
 //! - `executor` runs the tasks of all hosts on virtual time, and `network` and `peers` connect them.
 //! - `server` and `node` are the processes, and `world` is what they share.
-//! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup`, `slots`, `tiers` and the calls
-//!   of an `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
+//! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup`, `slots`, `tiers`, `purges` and
+//!   the calls of an `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
 //! - `history` judges the appends, `model` the updates, `consumer` the stream, and `recovery` the state that the cluster ends in.
 //!   Then `restores` fills new clusters from its last backup.
 //! - `run` goes through one seed. `tests` runs many, and checks that each injected bug is found. `regressions` and `batches` are scripted.
@@ -31,6 +31,7 @@ mod network;
 mod node;
 mod operator;
 mod peers;
+mod purges;
 mod recovery;
 mod regressions;
 mod restores;

@@ -45,6 +45,7 @@ pub enum Definition {
     Truncate,
     DropChunk(TimeRange, SlotSet),
     AddColumn,
+    DropColumn,
     AddSpace,
 }
 
@@ -174,6 +175,7 @@ impl State {
                     Definition::Create => Some(tables::COLUMNS_COUNT),
                     Definition::Drop => None,
                     Definition::AddColumn => before.map(|count| count + 1),
+                    Definition::DropColumn => before.map(|count| count - 1),
                     Definition::Truncate | Definition::DropChunk(..) | Definition::AddSpace => before,
                 };
                 self.columns_counts.extend(after.map(|count| (*table, count)));
@@ -182,7 +184,10 @@ impl State {
                         || match definition {
                             Definition::DropChunk(time, slots) => !key.is_in(*time, slots),
                             Definition::Drop | Definition::Truncate => false,
-                            Definition::Create | Definition::AddColumn | Definition::AddSpace => true,
+                            Definition::Create
+                            | Definition::AddColumn
+                            | Definition::DropColumn
+                            | Definition::AddSpace => true,
                         }
                 });
                 before.is_none() == (*definition == Definition::Create)

@@ -6,7 +6,7 @@ use crate::faults::{self, Scenario};
 use crate::session::{EXTRA_SESSION, Session};
 use crate::workload::Workload;
 use crate::world::{MACHINES_MAX, Stage, World};
-use crate::{backup, recovery, restores, server, slots, tables, tiers};
+use crate::{backup, purges, recovery, restores, server, slots, tables, tiers};
 use catalog::node_of_member;
 use cluster::admin::NewNode;
 use cluster::runtime::timeout;
@@ -67,11 +67,18 @@ pub async fn run(world: &Arc<World>, scenario: Scenario, bug: Option<Bug>) {
     let mut txn = eventually(|| recovery::check_leases(world)).await.begin();
     txn.go_back(None).unwrap();
     let (catalog, snapshot) = (Arc::clone(txn.catalog()), txn.snapshot().seq());
-    let last = world.note_contents(&catalog, snapshot, recovery::read_stores(world, &catalog, snapshot));
+    let rows = recovery::read_stores(world, &catalog, snapshot);
+    let last = world.note_contents(&catalog, snapshot, rows.clone());
     drop(txn);
     let lost_count = world.history.lock().check_all(&last);
     (0..lost_count).for_each(|_| world.count("asynchronous commit lost"));
     world.model.lock().check(&world.history.lock().sequences);
+    if world.workload == Workload::Purges {
+        eventually(|| purges::check_files(world, &catalog, &rows)).await;
+        let mut txn = eventually(|| recovery::check_leases(world)).await.begin();
+        txn.go_back(None).unwrap();
+        assert_eq!(recovery::read_stores(world, txn.catalog(), txn.snapshot().seq()), rows, "a purge has changed rows");
+    }
     if world.workload == Workload::History {
         eventually(|| recovery::check_moved_replicas(world)).await;
         *world.short_disk.lock() = Some((0, 0));

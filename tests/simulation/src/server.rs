@@ -6,7 +6,7 @@ use crate::peers::{Lines, address_of};
 use crate::session::Session;
 use crate::workload::Activity;
 use crate::world::{Server, Stage, World};
-use crate::{appends, backup, node, operator, slots, tiers, updates};
+use crate::{appends, backup, node, operator, purges, slots, tiers, updates};
 use catalog::node_of_member;
 use cluster::admin::DEFAULT_NODE_PORT;
 use cluster::runtime::timeout;
@@ -176,7 +176,8 @@ async fn run_session(session: Session, activity: Activity) {
             Activity::ReadPast => operator::read_past(session, cluster).await,
             Activity::Tier => tiers::run(session, cluster).await,
             Activity::Follow => slots::run(session, cluster).await,
-            Activity::Define | Activity::Move | Activity::ChangeServers | Activity::BackUp => Ok(()),
+            Activity::Vacuum if percent(25) => purges::vacuum_full(session, cluster).await,
+            Activity::Vacuum | Activity::Define | Activity::Move | Activity::ChangeServers | Activity::BackUp => Ok(()),
         };
         if let Err(error) = outcome {
             session.note_error(&error);

@@ -1,6 +1,6 @@
 //! The tables, and how their rows are written and read. All are hypertables with a unique key of time and device.
 
-use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, TimestampMicrosecondArray, new_null_array};
+use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, TimestampMicrosecondArray};
 use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType};
 use bytes::Bytes;
 use catalog::{CatalogChange, CatalogState, CommentTarget};
@@ -161,7 +161,7 @@ pub fn aggregate(table: TableId, refreshed: CommitSeq) -> ContinuousDef {
     }
 }
 
-/// Columns that were added later are NULL.
+/// Columns that were added later are NULL, unless they hold the marks of `purges`.
 pub fn batch(table: &TableDef, rows: &[(Key, Row)]) -> RecordBatch {
     let times = TimestampMicrosecondArray::from_iter_values(rows.iter().map(|(key, _)| key.time_us));
     let mut columns: Vec<ArrayRef> = vec![
@@ -170,7 +170,9 @@ pub fn batch(table: &TableDef, rows: &[(Key, Row)]) -> RecordBatch {
         Arc::new(Int64Array::from_iter_values(rows.iter().map(|(_, row)| row.value))),
         Arc::new(Int64Array::from_iter_values(rows.iter().map(|(_, row)| row.origin))),
     ];
-    columns.resize_with(table.columns.len(), || new_null_array(&PgType::Int8.arrow(), rows.len()));
+    for added in &table.columns[COLUMNS_COUNT..] {
+        columns.push(Arc::new(rows.iter().map(|(_, row)| crate::purges::mark(added, *row)).collect::<Int64Array>()));
+    }
     RecordBatch::try_new(table.schema(), columns).unwrap()
 }
 

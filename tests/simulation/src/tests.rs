@@ -15,7 +15,7 @@ use std::ops::Range;
 use tracing_subscriber::fmt::format::Writer;
 
 /// Each workload comes once. Eight times as many seeds in a row pair each with each scenario.
-const SEEDS: u64 = 14;
+const SEEDS: u64 = 15;
 /// Most bugs show within the first few.
 const SEEDS_PER_BUG_MAX: u64 = 300;
 
@@ -35,6 +35,7 @@ const EXPECTED: &[&str] = &[
     "copy instead of its original",
     "DDL",
     "decision applied without an fsync",
+    "deleted value found before its purge",
     "hold given up for a short disk",
     "hold given up for its age",
     "import listed with another",
@@ -61,6 +62,8 @@ const EXPECTED: &[&str] = &[
     "set adopted",
     "slot lost for its age",
     "upsert on the nodes",
+    "vacuum",
+    "vacuum that leaves something",
     "window in Backups",
     "window in History",
     "window in Moves",

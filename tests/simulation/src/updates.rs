@@ -4,8 +4,10 @@
 use crate::by_key::{self, Request};
 use crate::executor::{between, now, one_of, percent, sleep_ms};
 use crate::model::{Change, Commit, Definition, Observation, Scope, Step};
+use crate::purges;
 use crate::session::{Session, scan};
 use crate::tables::{self, Key, Row, Rows, UPDATED};
+use crate::workload::Workload;
 use catalog::CatalogChange;
 use catalog::testing::WEEK_US;
 use cluster::locks::Mode;
@@ -274,7 +276,9 @@ impl Block<'_> {
         if tables.len() < TABLES_MAX && percent(30) {
             return self.create().await;
         }
-        let (id, choice) = (one_of(&tables), between(0..10));
+        // For purges, most statements add or drop columns.
+        let has_purges = self.session.world.workload == Workload::Purges;
+        let (id, choice) = (one_of(&tables), between(if has_purges { 2..24 } else { 0..10 }));
         // `drop_chunks` lets writers go on, and so does `TRUNCATE` on a server of the previous release.
         let table = self.open(id, if choice < 5 { Mode::ShareUpdateExclusive } else { Mode::AccessExclusive }).await?;
         let key = any_key(id);
@@ -287,6 +291,13 @@ impl Block<'_> {
             (6..9, _) if !UPDATED.contains(&id) => (CatalogChange::DropTable(id), Definition::Drop),
             _ if table.hypertable.iter().any(|own| own.space.is_none()) => {
                 (tables::add_space(&table), Definition::AddSpace)
+            }
+            _ if has_purges && table.columns.len() > tables::COLUMNS_COUNT && percent(50) => {
+                let column = table.columns[tables::COLUMNS_COUNT].id;
+                (CatalogChange::DropColumn { table: id, column }, Definition::DropColumn)
+            }
+            _ if has_purges => {
+                (CatalogChange::AddColumn { table: id, column: purges::next_column(&table) }, Definition::AddColumn)
             }
             _ => (CatalogChange::AddColumn { table: id, column: tables::next_column(&table) }, Definition::AddColumn),
         };

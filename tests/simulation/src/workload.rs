@@ -28,6 +28,8 @@ pub enum Workload {
     Tiers,
     /// Six servers are in three zones, which also fail as a whole.
     Zones,
+    /// Deleted rows and dropped columns leave the files.
+    Purges,
 }
 
 /// What one session does again and again.
@@ -44,10 +46,11 @@ pub enum Activity {
     ReadPast,
     Follow,
     Tier,
+    Vacuum,
 }
 
 impl Workload {
-    pub const ALL: [Workload; 14] = {
+    pub const ALL: [Workload; 15] = {
         use Workload::*;
         [
             Appends,
@@ -64,6 +67,7 @@ impl Workload {
             Slots,
             Tiers,
             Zones,
+            Purges,
         ]
     };
 
@@ -83,6 +87,7 @@ impl Workload {
             Self::Everything => &[Append, AppendAsynchronously, Update, Define, Move, ChangeServers, UseClock, BackUp],
             Self::Slots => &[AppendAsynchronously, Update, Define, Move, Follow],
             Self::Tiers => &[Update, Define, BackUp, Tier],
+            Self::Purges => &[Update, Define, Move, Vacuum],
         }
     }
 

@@ -112,6 +112,12 @@ impl World {
                 _ => 0,
             }),
             slot_age_max: Duration::from_secs(if workload == Workload::Slots && percent(10) { 2 } else { 3600 }),
+            purge_within: match workload {
+                Workload::Purges => true,
+                Workload::Backups | Workload::Slots | Workload::Tiers => percent(40),
+                _ => false,
+            }
+            .then_some(Duration::from_secs(3)),
             replicas: ReplicaOptions {
                 replace_after: Duration::from_secs(one_of(&[1, 300])),
                 imbalance_bytes_max: Some(1 << 30),
