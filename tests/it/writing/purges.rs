@@ -244,13 +244,21 @@ async fn a_deleted_value_leaves_the_hints_and_the_node_that_was_down() {
     session.run("VACUUM FULL t").await;
     assert!(session.take_notices()[0].detail().unwrap().contains(&format!("data node {name}, which is not available")));
 
+    // A reader in another database keeps the hints after they have ended.
+    session.run("CREATE DATABASE other").await;
+    let reader = crate::cluster::connect(&cluster.config("other")).await.unwrap();
+    reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pg_class").await;
     cluster.restart(away);
     until_whole(&session).await;
-    until_true("no deleted value is stored", async || {
+    session.run("VACUUM FULL t").await;
+    assert!(session.take_notices().iter().any(|notice| notice.detail().is_some_and(|text| text.contains("hints"))));
+    reader.run("COMMIT").await;
+    until_true("nothing holds a deleted value", async || {
         session.run("VACUUM FULL t").await;
-        stored_secrets(&cluster).is_empty()
+        session.take_notices().is_empty()
     })
     .await;
+    assert_eq!(stored_secrets(&cluster), BTreeSet::new());
     assert_eq!(session.lines("SELECT customer FROM t").await, ["stays"]);
 }
 

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// These ids are stored, and lie below those of all tables.
-const HINTED_ROWS: TableId = TableId(1000);
+pub const HINTED_ROWS: TableId = TableId(1000);
 pub const HINTED_REMOVALS: TableId = TableId(1001);
 
 /// In one stored value, so that a page of values fits into memory.

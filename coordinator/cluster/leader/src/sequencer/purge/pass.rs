@@ -10,7 +10,7 @@
 //! - The leader changes between the passes. The next one begins with the first pass again.
 //! - A chunk is brought back from the tier while it is queued here. It may then go there again, which loses no row.
 
-use super::survey::{Scope, Survey};
+use super::survey::{Scope, Survey, is_hint};
 use crate::sequencer::Sequencer;
 use crate::sequencer::state::Ignored;
 use catalog::{ChunkKey, ChunkMove};
@@ -124,11 +124,14 @@ impl Sequencer {
         outcome
     }
 
-    /// Removes the chunks that `TRUNCATE` and the like have dropped. `drop_garbage` forgets them when the history has passed them.
+    /// Removes ended hints, moved replicas, and the chunks that `TRUNCATE` and the like have dropped, so that the sweep takes their
+    /// traces too. `drop_garbage` forgets them later.
     async fn drop_garbage_early(&self, link: &Link, survey: &Survey, horizon: CommitSeq) -> Result<()> {
         let mut replicas = Vec::new();
         for (node, dropped_by, remains) in &survey.garbage {
-            if node == link.name() && *dropped_by <= horizon {
+            // The horizon considers only the readers of one database.
+            let unread_until = if is_hint(remains) { self.sequence.oldest() } else { horizon };
+            if node == link.name() && *dropped_by <= unread_until {
                 replicas.push(remains.replica);
             }
         }

@@ -1,11 +1,13 @@
 //! Sums a survey up for each table, and names what keeps a purge from removing the rest.
 
-use super::survey::{Scope, Survey};
+use super::survey::{Scope, Survey, is_hint};
 use crate::sequencer::Sequencer;
 use cluster::admin::Deletions;
 use proto::purge::Columns;
 use proto::{CommitSeq, TableId};
 use std::collections::{BTreeMap, BTreeSet};
+
+const FORMER_COPIES: &str = "former replicas or hints, which wait for older transactions";
 
 #[derive(Default)]
 struct Sum {
@@ -75,11 +77,20 @@ impl Sequencer {
                 sum.holders.insert(format!("data node {}, which {state}", replica.node));
             }
         }
+        let mut has_hints = false;
         for (_, dropped_by, remains) in &survey.garbage {
-            // Other garbage is what a move has left behind.
-            if *dropped_by <= until && survey.catalog.garbage_database(remains.replica).is_some() {
-                sums.entry(remains.table).or_default().note_commit(*dropped_by);
+            match survey.catalog.garbage_database(remains.replica) {
+                Some(_) if *dropped_by <= until => sums.entry(remains.table).or_default().note_commit(*dropped_by),
+                // These are copies of rows that the purge may have taken out of the listed replicas.
+                None if is_hint(remains) => has_hints = true,
+                None if remains.removed_count > 0 => {
+                    sums.entry(remains.table).or_default().holders.insert(FORMER_COPIES.to_owned());
+                }
+                _ => {}
             }
+        }
+        for chunk in survey.chunks.iter().filter(|chunk| has_hints && chunk.replicas.len() > 1) {
+            sums.entry(chunk.table).or_default().holders.insert(FORMER_COPIES.to_owned());
         }
         sums
     }

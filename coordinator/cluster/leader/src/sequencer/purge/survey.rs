@@ -9,6 +9,7 @@ use proto::purge::{Columns, PurgeStep, Remains};
 use proto::{ColumnId, CommitSeq, NodeChunks, NodeName, ReplicaId, Result, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use wal::replication::hints::{HINTED_REMOVALS, HINTED_ROWS};
 
 /// Keeps each answer small.
 const REPLICAS_PER_CALL: usize = 1024;
@@ -25,7 +26,7 @@ pub(super) struct Survey {
     pub(super) chunks: Vec<Arc<ChunkDef>>,
     /// A node that has not answered is missing.
     nodes: BTreeMap<NodeName, BTreeMap<ReplicaId, Remains>>,
-    /// The replicas that the tables have lost, each with the commit that dropped it.
+    /// The replicas that the tables have lost, and the hints that have ended, each with the commit that dropped it.
     pub(super) garbage: Vec<(NodeName, CommitSeq, Remains)>,
 }
 
@@ -87,7 +88,7 @@ impl Sequencer {
         let nodes = join_all(calls).await.into_iter().flatten().collect::<BTreeMap<_, _>>();
         let mut garbage = Vec::new();
         for (node, found) in &nodes {
-            for remains in found.values().filter(|remains| tables.contains(&remains.table)) {
+            for remains in found.values().filter(|remains| tables.contains(&remains.table) || is_hint(remains)) {
                 let dropped_by = catalog.garbage().get(node).and_then(|all| all.get(&remains.replica));
                 garbage.extend(dropped_by.map(|seq| (node.clone(), *seq, remains.clone())));
             }
@@ -102,6 +103,11 @@ impl Sequencer {
         let first = oid(tables.first()?);
         first.filter(|_| tables.iter().all(|id| oid(id) == first))
     }
+}
+
+/// Hints belong to no table, so they may have the deleted rows of any.
+pub(super) fn is_hint(remains: &Remains) -> bool {
+    [HINTED_ROWS, HINTED_REMOVALS].contains(&remains.table)
 }
 
 async fn survey_node(
