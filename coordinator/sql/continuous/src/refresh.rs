@@ -3,7 +3,6 @@
 use crate::{Host, Partials, finished};
 use catalog::CatalogState;
 use definitions::continuous::RANGES_MAX;
-use planner::Maintenance;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 
@@ -78,7 +77,7 @@ impl Refresh {
         }
         let mut due = all_due.clone();
         if !is_forced {
-            Box::pin(partials.refresh_series(session, &due.without(&partials.closed_spans()))).await?;
+            Box::pin(partials.refresh_series(session, &due)).await?;
             due = due.intersection(&partials.coverage.stale);
         }
         let left = self.later_steps(&catalog, &partials, &due.intersection(&extent));

@@ -42,7 +42,10 @@ impl Partials {
     /// # Errors
     /// Of the definition's query, and of nodes.
     pub async fn refresh_series(&mut self, session: &mut dyn Host, due: &TimeRanges) -> Result<()> {
-        let mut left = due.without(&self.own).without(&self.coverage.former_rule);
+        // History has ignored changes before the refresh point too, which matters where this refresh has just ended it.
+        let ended = self.aggregate.coverage.history.without(&self.coverage.history);
+        let unknown = self.aggregate.bucket.spans_around(&ended).union(&self.closed_spans());
+        let mut left = due.without(&self.own).without(&self.coverage.former_rule).without(&unknown);
         if !Bug::StaleSpansBySeries.is_on() {
             left = left.without(&self.aggregate.coverage.stale);
         }

@@ -14,8 +14,8 @@ use crate::constraint::foreign_keys;
 use crate::lookup::table_with;
 use catalog::{CatalogState, Privilege, Subject};
 use cluster::locks::Mode;
+use proto::Result;
 use proto::failpoint::Bug;
-use proto::{Result, TableId};
 use syntax::ast::{
     AlterObjectStmt, AlterTableCmd, ColumnChange, ConstrType, Constraint, CreateStmt, CreateTrigStmt, DdlStmt,
     DropStmt, IndexStmt, ObjectType, ObjectWithArgs, PartitionCmd, PublicationAlteration, PublicationObjSpec,
