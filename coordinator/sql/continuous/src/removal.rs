@@ -173,15 +173,18 @@ pub async fn truncate_source(session: &mut dyn Host, table: TableId) -> Result<(
 
 /// Tells a client that has changed rows at these times, by view, that they are in the history of that aggregate.
 pub fn uncounted_notices(catalog: &CatalogState, changed: &BTreeMap<TableId, TimeRanges>) -> Vec<Notice> {
-    let notices = changed.iter().filter_map(|(view, times)| {
-        let uncounted = catalog.uncounted(catalog.aggregates().get(view)?, times)?;
-        let text = format!(
-            "continuous aggregate \"{}\" keeps its history from {} to {}, and does not count this change",
-            catalog.relation_by_id(*view)?.name(),
-            uncounted.start,
-            uncounted.end
-        );
-        Some(Notice::notice(text).hint(uncounted.remedy()))
-    });
-    notices.collect()
+    let mut notices = Vec::new();
+    for (view, times) in changed {
+        let Some((aggregate, view)) = catalog.aggregates().get(view).zip(catalog.relation_by_id(*view)) else {
+            continue;
+        };
+        for rows in catalog.uncounted(aggregate, times) {
+            let (name, start, end) = (view.name(), &rows.start, &rows.end);
+            let text = format!(
+                "continuous aggregate \"{name}\" keeps its history from {start} to {end}, and does not count this change"
+            );
+            notices.push(Notice::notice(text).hint(rows.remedy()));
+        }
+    }
+    notices
 }

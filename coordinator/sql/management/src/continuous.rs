@@ -46,7 +46,7 @@ pub fn refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let unchanged = unchanged.intersection(dropped).intersection(&window);
     let uncounted =
         catalog.uncounted(&aggregate, &unchanged.intersection(catalog.chunks(aggregate.hypertable).times()));
-    if let Some(uncounted) = uncounted.filter(|_| !force || window.contains(i64::MIN)) {
+    for uncounted in uncounted.iter().filter(|_| !force || window.contains(i64::MIN)) {
         let (name, start, end) = (host.relation_name(aggregate.view.0), &uncounted.start, &uncounted.end);
         let text = format!(
             "the history of \"{name}\" from {start} to {end} is not refreshed, because its chunks were dropped"

@@ -2,12 +2,14 @@
 
 use crate::CatalogState;
 use definitions::continuous::{ContinuousDef, Coverage};
-use proto::{TableId, TimeRanges};
+use proto::{TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use types::quote_ident;
 
 /// The first cluster version whose servers all leave out the rows of periods that are history.
 const HISTORY_VERSION: u32 = 26;
+/// A notice or the status names at most so many forced refreshes of one aggregate. The later ones show when those are done.
+const FORCED_WINDOWS_MAX: usize = 5;
 
 /// Buckets of an aggregate that are history, and in which the hypertable has other rows than they count.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -59,39 +61,35 @@ impl CatalogState {
         aggregate.bucket.buckets_around(&aggregate.spans_of(self.chunks(aggregate.hypertable).times()))
     }
 
-    /// Describes the history that the aggregate has at these times of the hypertable, if it has any there.
-    pub fn uncounted(&self, aggregate: &ContinuousDef, times: &TimeRanges) -> Option<UncountedRows> {
-        let times = aggregate.ignored_times().intersection(times);
-        let buckets = aggregate.bucket.buckets_around(&times);
-        let (start, end) = (buckets.iter().next()?.start(), buckets.iter().next_back()?.end());
-        let view = self.views.get(&aggregate.view)?;
+    /// Describes the history that the aggregate has at these times of the hypertable. A forced refresh erases all history in its
+    /// window, so those that it names have only buckets of these times.
+    pub fn uncounted(&self, aggregate: &ContinuousDef, times: &TimeRanges) -> Vec<UncountedRows> {
+        let (bucket, times) = (&aggregate.bucket, aggregate.ignored_times().intersection(times));
+        let Some(view) = self.views.get(&aggregate.view).filter(|_| !times.is_empty()) else { return Vec::new() };
         let name = format!("{}.{}", quote_ident(&view.schema), quote_ident(&view.name));
-        let discards_history = !times.intersection(&aggregate.coverage.dropped).is_empty()
-            || !buckets.without(&self.buckets_with_chunks(aggregate)).is_empty();
-        let [start, end] = [start, end].map(|time| aggregate.shown_time(time));
-        let statement = format!(
-            "CALL refresh_continuous_aggregate('{}', '{start}', '{end}'{});",
-            name.replace('\'', "''"),
-            if discards_history { ", force => true" } else { "" }
-        );
-        Some(UncountedRows {
-            database: view.database.clone(),
-            aggregate: name,
-            start,
-            end,
-            statement,
-            discards_history,
-        })
+        let gone = self.buckets_with_chunks(aggregate).complement().union(&aggregate.coverage.dropped);
+        let describe = |buckets: TimeRange, discards_history: bool| {
+            let [start, end] = [buckets.start(), buckets.end()].map(|time| aggregate.shown_time(time));
+            let (literal, force) = (name.replace('\'', "''"), if discards_history { ", force => true" } else { "" });
+            let statement = format!("CALL refresh_continuous_aggregate('{literal}', '{start}', '{end}'{force});");
+            UncountedRows {
+                database: view.database.clone(),
+                aggregate: name.clone(),
+                start,
+                end,
+                statement,
+                discards_history,
+            }
+        };
+        let (forced, plain) =
+            (bucket.buckets_around(&times.intersection(&gone)), bucket.buckets_around(&times.without(&gone)));
+        let forced = forced.iter().take(FORCED_WINDOWS_MAX).map(|buckets| describe(buckets, true));
+        forced.chain(plain.coarsened(1).iter().map(|buckets| describe(buckets, false))).collect()
     }
 
-    /// For each aggregate, the periods of history in which its hypertable has chunks. Those that need `force` are listed apart.
+    /// For each aggregate, the periods of history in which its hypertable has chunks.
     pub fn uncounted_rows(&self) -> Vec<UncountedRows> {
-        let of = |aggregate: &ContinuousDef| {
-            let times = self.chunks(aggregate.hypertable).times();
-            let dropped = &aggregate.coverage.dropped;
-            [times.intersection(dropped), times.without(dropped)].map(|times| self.uncounted(aggregate, &times))
-        };
-        self.aggregates.values().flat_map(|aggregate| of(aggregate)).flatten().collect()
+        self.aggregates.values().flat_map(|it| self.uncounted(it, self.chunks(it.hypertable).times())).collect()
     }
 
     /// The aggregate's coverage, with the periods of history that an earlier release has not recorded.

@@ -2,22 +2,25 @@
 
 use super::answer::{joined, numbered};
 use super::answer_from_aggregates::Rewriter;
+use super::calls::StoredCall;
 use super::derivation::view_grouping;
-use super::grouping::{Grouping, paired, replaced};
+use super::grouping::{Grouping, is_of_source, paired, replaced};
 use super::layout::Layout;
 use super::matching::Match;
 use crate::context::{Relation, Scope};
 use crate::scans::provider::HypertableProvider;
 use crate::target::ADDRESS;
+use aggregates::Kind;
 use datafusion::common::{Column, Result, ScalarValue, internal_err};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, ident, lit, not};
 use definitions::continuous::{ContinuousDef, Imported, Shape};
 use functions::error::raise;
 use functions::scalar::cast_to;
+use optimizer::rewrites::meaning::compare_by_keys::shown_value;
 use proto::TimeRanges;
 use semantics::continuous::in_ranges;
-use semantics::plans::{filtered, projected};
+use semantics::plans::{filtered, has_part, projected};
 use std::sync::Arc;
 use tree::RelationName;
 
@@ -52,7 +55,7 @@ pub(super) fn plan(
         Some(grouping) => {
             let found = Match::of(&grouping, layout, &TimeRanges::all(), &scope.context.settings.time_zone)
                 .map_err(|why| rewriter.unanswerable(aggregate, why))?;
-            let (of_rows, of_partials): (Vec<_>, Vec<_>) = found.keys.into_iter().unzip();
+            let (of_rows, of_partials): (Vec<_>, Vec<_>) = found.keys.into_iter().chain(found.stored).unzip();
             let rows = projected(filtered(stored, vec![is_partial])?, numbered("stored", head.chain(of_partials)))?;
             let mut head = rows.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
             let pairs = of_rows.into_iter().zip(head.split_off(ADDRESS.len() + 2)).collect::<Vec<_>>();
@@ -100,9 +103,27 @@ fn shown_keys(
         return Ok((positions.filter(|at| shape.shows_key(*at)).map(|at| shown(at, None)).collect(), None));
     }
     let (view, grouping) = view_grouping(aggregate.view, aggregate.source, &query, state, scope)?;
+    let calls = StoredCall::all_of(&grouping)?;
     let keys =
-        positions.filter_map(|at| Some(shown(at, Some(grouping.keys.get(origin(&view, at, &grouping)?)?.clone()))));
+        positions.filter_map(|at| Some(shown(at, Some(key_at(&grouping, &calls, origin(&view, at, &grouping)?)?))));
     Ok((keys.collect(), Some(grouping)))
+}
+
+/// The key in this column of the `GROUP BY`, in terms of what partials store. A value whose equal forms differ, such as a `numeric`, is
+/// grouped by a canonical form, and shown by the first value of its group.
+fn key_at(grouping: &Grouping, calls: &[StoredCall], index: usize) -> Option<Expr> {
+    let Some(at) = index.checked_sub(grouping.keys.len()) else { return Some(grouping.keys[index].clone()) };
+    let Expr::AggregateFunction(call) = &grouping.calls[at] else { return None };
+    let value = call
+        .params
+        .args
+        .first()
+        .filter(|_| Kind::of(&call.func) == Kind::FirstValue && call.params.order_by.is_empty())?;
+    grouping.keys.iter().find(|key| has_part(key, |part| part == value))?;
+    match is_of_source(value) {
+        true => calls[at].as_states().map(|states| states.finished(states.calls.clone())),
+        false => Some(value.clone()),
+    }
 }
 
 /// The column of the `GROUP BY` of which this column of the plan is a copy.
@@ -111,7 +132,8 @@ fn origin(plan: &LogicalPlan, index: usize, grouping: &Grouping) -> Option<usize
         LogicalPlan::Aggregate(groups) if Arc::ptr_eq(&groups.schema, &grouping.output) => return Some(index),
         LogicalPlan::SubqueryAlias(alias) => return origin(&alias.input, index, grouping),
         LogicalPlan::Projection(projection) => {
-            projection.expr[index].clone().unalias_nested().data.try_as_col()?.clone()
+            let expr = projection.expr[index].clone().unalias_nested().data;
+            expr.try_as_col().or_else(|| shown_value(&expr))?.clone()
         }
         LogicalPlan::Aggregate(groups) => {
             groups.group_expr.get(index)?.clone().unalias_nested().data.try_as_col()?.clone()

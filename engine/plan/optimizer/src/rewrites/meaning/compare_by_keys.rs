@@ -30,6 +30,14 @@ use semantics::plans::has_part;
 use std::sync::Arc;
 use types::PgType;
 
+/// Begins the name of the column with the first value of each group.
+const SHOWN_PREFIX: &str = "first key of ";
+
+/// The column whose value this expression shows for a group that is grouped by a key.
+pub fn shown_value(expr: &Expr) -> Option<&Column> {
+    expr.column_refs().into_iter().find(|column| column.relation.is_none() && column.name.starts_with(SHOWN_PREFIX))
+}
+
 /// The key of `expr`, if `choose` finds one for its type.
 fn key_of(expr: &Expr, schema: &DFSchema, choose: impl Fn(&PgType) -> Option<Key>) -> Option<Expr> {
     // Most literals need no field made for them. An interval is one when it is the value of a parameter.
@@ -285,7 +293,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
             let key_name = format!("key of {}", column.flat_name());
             // It may be in several grouping sets.
             if !shown.iter().any(|(of, ..)| *of == column) {
-                let value_name = format!("first {key_name}");
+                let value_name = format!("{SHOWN_PREFIX}{}", column.flat_name());
                 values.push(Kind::FirstValue.call(expr.clone()).alias(&value_name));
                 shown.push((column, key_name.clone(), value_name));
             }

@@ -1,6 +1,6 @@
 //! Rewrites that give values, windows and gap filling the meaning that they have in PostgreSQL and TimescaleDB.
 
-pub(super) mod compare_by_keys;
+pub mod compare_by_keys;
 pub mod equate_signed_zeros;
 pub(super) mod fill_gaps;
 mod frames;
