@@ -249,7 +249,10 @@ impl CatalogState {
     }
 
     fn discard_chunks(&mut self, id: TableId) {
-        self.gaps.remove(&id);
+        // The history of an aggregate still stands for the rows of the gaps.
+        if self.aggregates_over(id).all(|aggregate| aggregate.coverage.dropped.is_empty()) {
+            self.gaps.remove(&id);
+        }
         let Some(chunks) = self.chunks.remove(&id) else { return };
         chunks.iter().for_each(|chunk| self.add_garbage_of(chunk));
     }
