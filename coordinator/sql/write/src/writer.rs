@@ -113,6 +113,10 @@ impl Writer {
         if removes && !self.table.has_instead_triggers() {
             self.watch_removals(session);
         }
+        if events.iter().any(|event| event.writing == Writing::Delete) {
+            // This may call a function of the user, which must not happen between two batches of the statement's query.
+            self.removal(session).await?;
+        }
         let present = all.iter().flatten().collect::<Vec<_>>();
         RowRules::begin(session, &present).await?;
         for (event, rules) in events.iter().zip(all) {
