@@ -424,3 +424,13 @@ CREATE FUNCTION tokens_above(low int) RETURNS bigint RETURN (SELECT count(*) FRO
 CALL add_token(1);
 ALTER TABLE tokens RENAME TO spent_tokens;
 REVOKE DELETE ON spent_tokens FROM CURRENT_USER;
+-- The history of an aggregate: a dropped period with a row that does not count, and a bucket that has outlived a DELETE.
+-- > SELECT day, sum FROM rain_days ORDER BY 1
+CREATE TABLE rain (time timestamptz NOT NULL, mm int);
+SELECT create_hypertable('rain', 'time', chunk_time_interval => interval '1 day');
+INSERT INTO rain VALUES ('2024-01-01 12:00+00', 1), ('2024-01-02 12:00+00', 2);
+CREATE MATERIALIZED VIEW rain_days WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', time) AS day, sum(mm) FROM rain GROUP BY 1;
+SELECT 1 FROM add_continuous_aggregate_policy('rain_days', interval '7 days', NULL, interval '1 hour', initial_start => '2100-01-01');
+SELECT count(*) FROM drop_chunks('rain', older_than => timestamptz '2024-01-02 00:00+00');
+DELETE FROM rain;
+INSERT INTO rain VALUES ('2024-01-01 13:00+00', 4);

@@ -6,6 +6,8 @@ mod imported;
 mod laws;
 mod model;
 
+mod upgraded;
+
 use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir, until_true};
 use crate::writing::locks::{begun, until_one_waits};
 use std::cell::Cell;
