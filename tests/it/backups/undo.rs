@@ -111,3 +111,23 @@ async fn the_time_before_a_truncate_is_too_old_after_vacuum_full() {
     assert_eq!(session.code(&past).await, "72000");
     assert_eq!(session.code(&format!("BEGIN AS OF SYSTEM TIME '{before}'; SELECT * FROM t")).await, "72000");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn undoing_a_drop_leaves_old_bills_their_prices() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let setup = "CREATE TABLE readings (time timestamptz NOT NULL, kwh int); CREATE TABLE tariff AS SELECT 10 AS cents;
+        SELECT create_hypertable('readings', 'time', chunk_time_interval => interval '1 day');
+        INSERT INTO readings SELECT timestamptz '2025-01-06 12:00+00' + n * interval '1 day', 1 FROM generate_series(0, 2) n";
+    session.run(setup).await;
+    let bills = "SELECT time_bucket('1 day', time) AS day, sum(kwh * cents) FROM readings CROSS JOIN tariff GROUP BY 1";
+    session.run(&format!("CREATE MATERIALIZED VIEW bills WITH (timescaledb.continuous) AS {bills}")).await;
+    session.run("UPDATE tariff SET cents = 50").await;
+    let time = session.value("SELECT now()").await;
+    session.run("SELECT drop_chunks('readings', timestamptz '2025-01-08 00:00+00')").await;
+    session.run(&recipe("drop_chunks", &time)).await;
+    let totals = "SELECT (SELECT count(*) FROM readings), sum(sum) FROM bills";
+    assert_eq!(session.lines(totals).await, ["3|30"]);
+    session.run("CALL refresh_continuous_aggregate('bills', NULL, '2025-01-07 00:00+00')").await;
+    assert_eq!(session.lines(totals).await, ["3|70"], "a refresh by hand needs no force once the chunks are back");
+}

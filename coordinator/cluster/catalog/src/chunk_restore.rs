@@ -50,6 +50,8 @@ pub struct AggregateRepair {
     pub copied: TimeRanges,
     /// The spans in which all earlier partials were history, whatever their column `late` says.
     pub closed: TimeRanges,
+    /// The buckets that stay history, but have their chunks again.
+    undropped: TimeRanges,
     /// Its own chunks that were dropped or lost.
     chunks: Vec<Arc<ChunkDef>>,
     is_revived: bool,
@@ -109,7 +111,7 @@ impl ChunkRestore {
         }
         for aggregate in today.aggregates_over(own.map_or(self.table.id, |own| own.hypertable)) {
             let repair = self.repair(&step, aggregate, &returning, gone);
-            if !repair.changed.is_empty() {
+            if !repair.changed.is_empty() || !repair.undropped.is_empty() {
                 self.check_repair(&step.then, aggregate, &repair)?;
                 step.repairs.push(repair);
             }
@@ -184,8 +186,14 @@ impl ChunkRestore {
             .intersection(&stored(&former))
             .union(&now.imported.buckets.intersection(&former.imported.buckets));
         let (mut changed, mut cleared) = (lost.union(&revived), lost.intersection(&irreplaceable).union(&revived));
+        let mut undropped = TimeRanges::default();
         if aggregate.source == self.subject() {
-            let spans = bucket.spans_around(returning);
+            // Computing finished rows again would give them today's prices. Only the newest bucket, which may be filling, has to follow.
+            let newest = now.watermark.map_or(i64::MIN, |end| end.saturating_sub(1));
+            let staying = bucket.buckets_within(&now.history.intersection(&TimeRanges::between(i64::MIN, newest)));
+            undropped = staying.intersection(&bucket.buckets_around(returning)).without(&now.imported.buckets);
+            undropped = undropped.without(&bucket.buckets_around(&now.dropped.without(returning)));
+            let spans = bucket.spans_around(returning).without(&staying);
             (changed, cleared) = (changed.union(&spans), cleared.union(&spans.intersection(&stored(now))));
         }
         let below = step.repairs.iter().find(|repair| repair.view == aggregate.source);
@@ -198,6 +206,7 @@ impl ChunkRestore {
         AggregateRepair {
             former,
             closed,
+            undropped,
             view,
             partials,
             changed,
@@ -275,6 +284,8 @@ impl AggregateRepair {
         coverage.history = coverage.history.union(&self.copied.intersection(&self.former.history));
         coverage.dropped = coverage.dropped.union(&self.copied.intersection(&self.former.dropped));
         coverage.archived = coverage.archived.union(&history);
+        coverage.dropped = coverage.dropped.without(&self.undropped);
+        coverage.archived = coverage.archived.without(&self.undropped);
         coverage.split = coverage.split.union(&history.intersection(&self.former.split));
         coverage.stale = coverage.stale.union(&self.changed);
     }

@@ -70,7 +70,7 @@ impl Transaction {
         self.changes.iter().filter_map(table_of).collect()
     }
 
-    /// Until this is set to `None`, what it writes to the table only fills a new column.
+    /// Until this is set to `None`, what it writes to the table changes only columns that no aggregate reads.
     pub fn set_filling(&mut self, table: Option<TableId>) {
         self.rewrites.filling = table;
     }

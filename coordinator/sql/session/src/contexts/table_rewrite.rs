@@ -52,7 +52,11 @@ pub async fn refill(
     }
     let catalog = session.txn.catalog().await;
     let hypertable = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
-    let count = store_rows(&mut session.txn, hypertable, rows).await?;
+    // Nothing that an aggregate reads can change, so the new rows outdate none.
+    session.txn.handle().lock().await.set_filling(Some(table.id));
+    let count = store_rows(&mut session.txn, hypertable, rows).await;
+    session.txn.handle().lock().await.set_filling(None);
+    let count = count?;
     session.txn.handle().lock().await.end_rewrite().await?;
     for partials in kept {
         Box::pin(partials.close_for_rewrite(session)).await?;
