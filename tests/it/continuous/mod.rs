@@ -1,6 +1,7 @@
 //! Continuous aggregates: what is read, and what holds while others write, refresh and die. Their statements one by one are in
 //! `tests/slt/management/ts_continuous.slt`; `model` compares random histories with a model, and `laws` tries the partials of many calls.
 
+mod deletes;
 pub mod finished;
 mod imported;
 mod laws;

@@ -127,6 +127,14 @@ impl Dropping<'_> {
         Ok(())
     }
 
+    /// Waits for the table's writers, and holds new ones back until the transaction ends.
+    ///
+    /// # Errors
+    /// Of the lock.
+    pub async fn exclude_writers(&self, session: &mut dyn Host) -> Result<()> {
+        session.lock_with_backoff(self.table, Mode::ShareRowExclusive, PATIENCE).await
+    }
+
     fn ids(&self) -> BTreeSet<ChunkId> {
         self.chunks.iter().map(|chunk| chunk.id).collect()
     }
@@ -164,7 +172,7 @@ impl Dropping<'_> {
                 let start = session.transaction().lock().await.savepoint().await?;
                 done = Some((start, self.archive_and_drop(session, &views, unread).await?));
             }
-            session.lock_with_backoff(table, Mode::ShareRowExclusive, PATIENCE).await?;
+            self.exclude_writers(session).await?;
             if let Some((start, warnings)) = done {
                 if !session.transaction().lock().await.has_missed_late_rows() {
                     return Ok(warnings);

@@ -6,6 +6,7 @@ use cluster::errors::{FAILOVERS_MAX, may_fail_over};
 use cluster::locks::Mode;
 use continuous::{Cause, Commits, Dropping, Partials, Refresh, finished};
 use definitions::ChunkDef;
+use gateway::Savepoint;
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
 use settings::REFRESH_BEFORE_DROP;
@@ -76,6 +77,15 @@ impl Session {
         let refreshes = self.txn.variables.is_on(REFRESH_BEFORE_DROP);
         let dropping =
             Dropping { table, chunks, refreshes, gives_up_lost: !is_job && self.nesting.procedures_depth == 0 };
-        Box::pin(dropping.run(self, commits)).await
+        match Box::pin(dropping.run(self, commits)).await {
+            // A DELETE that makes history holds the table and waits for the aggregates, and the drop takes them the other way round.
+            Err(error) if error.code == SqlState::DEADLOCK_DETECTED && commits == Commits::AsItGoes => {
+                self.txn.handle().lock().await.rollback_to(Savepoint::START).await?;
+                self.txn.commit_so_far().await?;
+                dropping.exclude_writers(self).await?;
+                Box::pin(dropping.run(self, Commits::Never)).await
+            }
+            dropped => dropped,
+        }
     }
 }
