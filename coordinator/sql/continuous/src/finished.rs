@@ -261,26 +261,29 @@ async fn write(session: &mut dyn Host, finishing: Finishing) -> Result<u64> {
     let (definition, partials) = (view_of(&catalog, view)?, Partials::unchanged(&catalog, view)?);
     let (aggregate, computed) = (&partials.aggregate, partials.coverage.computed());
     partials.remove_rows(session, &finishing.buckets.intersection(&computed)).await?;
-    let bucket_key = shape_of(definition, aggregate.source)?.bucket_key;
+    let (bucket_key, written) = (shape_of(definition, aggregate.source)?.bucket_key, finishing.buckets.clone());
     let query = Arc::new(FinishedRows { query: definition.query.clone(), bucket_key, finishing });
     let (table, bucket_column) = (Arc::clone(&partials.table), definition.columns.len());
     let rows = session.rows_as(query, &definition.owner).await?;
     let batches = rows.map(move |batch| stored(&batch?, bucket_column, &table));
     let rows_count = session.insert(&partials.table, batches.boxed()).await?;
     session.transaction().lock().await.flush().await?;
-    move_watermark(session, view).await?;
+    move_watermark(session, view, &written).await?;
     Ok(rows_count)
 }
 
-/// Sets the watermark after finished rows have come or gone.
-pub(crate) async fn move_watermark(session: &mut dyn Host, view: TableId) -> Result<()> {
+/// Sets the watermark after the finished rows of the `written` buckets have been replaced. It does not fall back over a bucket that a
+/// `DELETE` has emptied, because the view would then compute that bucket again.
+pub(crate) async fn move_watermark(session: &mut dyn Host, view: TableId, written: &TimeRanges) -> Result<()> {
     let partials = Partials::unchanged(&*session.catalog().await, view)?;
     let (aggregate, computed) = (&partials.aggregate, partials.coverage.computed());
     // The bucket that was the last one usually still has rows, which saves reading the earlier ones.
     let last = partials.coverage.watermark.map_or(i64::MIN, |end| end.saturating_sub(1));
     let recent = aggregate.bucket.buckets_around(&TimeRanges::between(last, i64::MAX)).intersection(&computed);
     let mut spans = partials.spans_in(session, Maintenance::Rows(recent)).await?;
-    if spans.is_empty() {
+    if spans.is_empty() && partials.coverage.watermark.is_some() && !written.contains(last) {
+        return Ok(());
+    } else if spans.is_empty() {
         spans = partials.spans_in(session, Maintenance::Rows(computed)).await?;
     }
     let watermark = aggregate.bucket.buckets_around(&spans.latest(1)).iter().next_back().map(|bucket| bucket.end());

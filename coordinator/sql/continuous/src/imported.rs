@@ -102,7 +102,7 @@ pub async fn import_buckets(session: &mut dyn Host, import: ImportBuckets) -> Re
     session.insert(&partials.table, batches.boxed()).await?;
     partials.close(session).await?;
     if is_refresh {
-        finished::move_watermark(session, view.id).await?;
+        finished::move_watermark(session, view.id, &buckets).await?;
         finished::outdate_upper(session, view.id, buckets).await?;
     }
     Ok(())
