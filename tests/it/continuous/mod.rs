@@ -6,6 +6,7 @@ pub mod finished;
 mod imported;
 mod laws;
 mod model;
+mod offsets;
 
 mod upgraded;
 

@@ -156,6 +156,7 @@ pub fn aggregate(table: TableId, refreshed: CommitSeq) -> ContinuousDef {
         materialized_only: false,
         finished: None,
         reading: None,
+        time_zone: None,
         coverage: Coverage { refreshed, ..Coverage::default() },
         layout: Default::default(),
     }

@@ -150,7 +150,11 @@ async fn begin(session: &mut dyn Host, view: TableId) -> Result<()> {
     let spans = partials.spans_in(session, Maintenance::Stored(partials.coverage.computed())).await?;
     let end = partials.aggregate.bucket.buckets_around(&spans.latest(1)).iter().next_back().map(|last| last.end());
     if let Some(end) = end {
-        write(session, Finishing { view, buckets: TimeRanges::between(i64::MIN, end), reads_source }).await?;
+        write(
+            session,
+            Finishing { view, buckets: partials.aggregate.bucket.buckets_from(end).complement(), reads_source },
+        )
+        .await?;
     }
     Ok(())
 }

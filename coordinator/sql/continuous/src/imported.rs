@@ -6,7 +6,7 @@ use arrow::compute::filter_record_batch;
 use binder::BoundQuery;
 use catalog::{Relation, ViewDef, errors};
 use cluster::locks::Mode;
-use definitions::continuous::{ContinuousDef, Coverage, Imported, times_of};
+use definitions::continuous::{Bucket, ContinuousDef, Coverage, Imported, times_of};
 use definitions::{ColumnDef, TableDef};
 use futures::StreamExt;
 use planner::Layout;
@@ -98,7 +98,7 @@ pub async fn import_buckets(session: &mut dyn Host, import: ImportBuckets) -> Re
     let batches = session
         .rows(Arc::new(all_rows(rows)))
         .await?
-        .map(move |batch| stored(&within(&batch?, &added)?, bucket_column, &table));
+        .map(move |batch| stored(&within(&batch?, &added, &layout.bucket)?, bucket_column, &table));
     session.insert(&partials.table, batches.boxed()).await?;
     partials.close(session).await?;
     if is_refresh {
@@ -141,9 +141,10 @@ fn all_rows(table: &TableDef) -> BoundQuery {
 }
 
 /// Those rows of the view that are in the `added` buckets.
-fn within(rows: &RecordBatch, added: &Imported) -> Result<RecordBatch> {
+fn within(rows: &RecordBatch, added: &Imported, bucket: &Bucket) -> Result<RecordBatch> {
     let starts = times_of(rows.column(added.bucket_column).as_ref())?;
-    let is_added = BooleanArray::from_unary(&starts, |start| added.buckets.contains(start));
+    let mut time_of = bucket.time_of_label();
+    let is_added = BooleanArray::from_unary(&starts, |start| added.buckets.contains(time_of(start)));
     filter_record_batch(rows, &is_added).map_err(|error| Error::internal(error.to_string()))
 }
 

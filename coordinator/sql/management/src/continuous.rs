@@ -74,7 +74,7 @@ pub fn import_buckets(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>>
     host.afterwards.upkeep.push(Upkeep::ImportBuckets(ImportBuckets {
         view: aggregate.view,
         rows: rows.id,
-        buckets: aggregate.bucket.buckets_around(&TimeRanges::between(first, last + 1)),
+        buckets: aggregate.bucket.buckets_labeled(&TimeRanges::between(first, last + 1)),
         replaces: args.bool("replace_if_exists", false),
         are_dropped: args.bool("rows_dropped", true),
         are_outdated: args.bool("outdated", false),

@@ -41,6 +41,9 @@ pub struct AggregateLabel {
     /// Only the dumps of earlier releases have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: Option<definitions::DateParsingContext>,
+    /// As `ContinuousDef::time_zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 /// Has a continuous aggregate take over the rows of its dump table (`crate::dump`).

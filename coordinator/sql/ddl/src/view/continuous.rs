@@ -2,7 +2,7 @@
 
 use super::materialized::Definition;
 use super::partials_table::{partials_table, set_compression};
-use super::plain_view;
+use super::{offset_zone, plain_view};
 use crate::caller::Name;
 use crate::errors::{no_relation, not_allowed, wrong_object, wrong_state};
 use crate::hypertable::options::{OptionKey, TimescaleOptions};
@@ -44,6 +44,8 @@ pub struct Options {
     compress: Option<bool>,
     /// The chunk interval that a dump gives.
     slicing: Option<TimeSlicing>,
+    /// The zone of offsets that a dump gives.
+    time_zone: Option<String>,
     /// For `chunk_interval`, whose meaning depends on the type of the bucket.
     given: TimescaleOptions,
 }
@@ -63,6 +65,7 @@ impl Options {
             materialized_only: given.flag(OptionKey::MaterializedOnly)?,
             compress: given.flag(OptionKey::Columnstore)?.or(has_order.then_some(true)),
             slicing: None,
+            time_zone: None,
             given,
         })
     }
@@ -126,7 +129,7 @@ fn query_of(catalog: &CatalogState, view: TableId) -> Option<&ViewQuery> {
 
 /// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
 pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel) -> Result<()> {
-    let AggregateLabel { materialized_only, compress, interval, has_values, reading } = label;
+    let AggregateLabel { materialized_only, compress, interval, has_values, reading, time_zone } = label;
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).ok_or_else(|| session.caller().no_relation(&catalog, name))?;
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
@@ -146,8 +149,9 @@ pub async fn adopt(session: &mut dyn Context, name: &Name, label: AggregateLabel
         session.notice(notice);
     }
     let (materialized_only, compress) = (Some(materialized_only), Some(compress));
-    let options =
-        Options { materialized_only, compress, slicing: interval.and_then(TimeSlicing::new), ..Options::default() };
+    // Earlier releases gave each day of an offset 24 hours.
+    let (slicing, time_zone) = (interval.and_then(TimeSlicing::new), time_zone.or_else(|| Some("UTC".to_owned())));
+    let options = Options { materialized_only, compress, slicing, time_zone, ..Options::default() };
     make(session, found.id(), &options, None).await
 }
 
@@ -300,7 +304,10 @@ pub(crate) async fn make(
             source.owner(),
         )
         .await?;
-    let (layout, finished) = stored_form(session, &catalog, definition, source.id()).await?;
+    let session_zone = session.query_context().await?.settings.time_zone;
+    let time_zone = offset_zone::of(&catalog, definition, options.time_zone.as_ref().unwrap_or(&session_zone))?;
+    let (layout, finished) = stored_form(session, &catalog, definition, source.id(), time_zone.as_deref()).await?;
+    offset_zone::check_storable(&catalog, &layout.bucket)?;
     if layout.has_complex_arrays() {
         const COMPLEX_ARRAYS_VERSION: u32 = 25;
         catalog.check_version(COMPLEX_ARRAYS_VERSION, "a continuous aggregate that stores arrays or intervals")?;
@@ -328,6 +335,7 @@ pub(crate) async fn make(
             .unwrap_or(false),
         finished,
         reading: None,
+        time_zone,
         coverage: Coverage::default(),
         layout: Default::default(),
     };
@@ -392,6 +400,7 @@ async fn stored_form(
     catalog: &CatalogState,
     view: &ViewDef,
     source: TableId,
+    zone: Option<&str>,
 ) -> Result<(Layout, Option<Finished>)> {
     let (context, calls) = (session.query_context().await?, Calls::of(catalog, view)?);
     let Some(shape) = Shape::of(view.query.bound()?, source) else {
@@ -400,7 +409,7 @@ async fn stored_form(
                 "Write one SELECT without window functions, DISTINCT and LIMIT, whose rows can be stored, and put a view on top of it.",
             ));
         }
-        let layout = Layout::of_view(view.id, source, &context)?;
+        let layout = Layout::of_new_view(view.id, source, zone, &context)?;
         if finished::has_join(view) && catalog.keeps_history() {
             return Err(not_allowed(
                 "a continuous aggregate with a join must be one SELECT without window functions, DISTINCT and LIMIT",
@@ -419,7 +428,7 @@ async fn stored_form(
     let mut obstacle = None;
     if former.is_none_or(|former| former.has_states()) && !Calls::per_row(catalog, &shape).is_mutable() {
         let may_differ = calls.is_mutable() || calls.may_follow_zone || !calls.routines.is_empty();
-        match Layout::of_view(view.id, source, &context) {
+        match Layout::of_new_view(view.id, source, zone, &context) {
             Ok(layout) => {
                 let finished = Finished { bucket_column, count_column: Some(layout.first_state()) };
                 return Ok((layout, former.and_then(|former| former.finished).and(Some(finished))));
@@ -428,7 +437,7 @@ async fn stored_form(
             Err(error) => return Err(error),
         }
     }
-    let layout = Layout::of_buckets(view.id, source, &context)?;
+    let layout = Layout::of_buckets(view.id, source, zone, &context)?;
     check_version()?;
     // Whoever calls a function that is declared mutable expects this.
     if let Some(obstacle) = obstacle.filter(|_| !calls.is_mutable()) {

@@ -2,5 +2,6 @@
 
 pub mod continuous;
 pub mod materialized;
+mod offset_zone;
 mod partials_table;
 pub mod plain_view;

@@ -277,6 +277,7 @@ fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             interval: Some(stored.slicing.width()),
             has_values: false,
             reading: None,
+            time_zone: aggregate.time_zone.clone(),
         };
         Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))
     });

@@ -3,7 +3,8 @@
 //! Buckets of days and less start from Monday 2000-01-03, of months and years from 2000-01-01, unless an origin is
 //! given. Without a zone a `timestamptz` is bucketed in UTC, whatever the session's zone; with one, on its wall clock.
 //! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, the hours of an offset are
-//! elapsed time, and its days and months are those of the session's zone.
+//! elapsed time, and its days and months are those of the session's zone. The query of a continuous aggregate names that zone
+//! in a sixth argument, which users cannot write.
 
 use super::date_arithmetic::{midnight, shift};
 use crate::columns::LastParsed;
@@ -21,7 +22,10 @@ use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::bucket::{Width, bucket, period_error, range_error};
 use types::calendar::US_PER_DAY;
-use types::{Zone, is_finite};
+use types::{TimeZone, Zone, is_finite};
+
+/// The position of the argument that takes the place of the session's zone.
+const OFFSET_ZONE: usize = 5;
 
 pub fn functions() -> Vec<Function> {
     vec![Function::new("time_bucket", overload, evaluate).order(Order::Bucket)]
@@ -58,6 +62,7 @@ pub(super) fn overload(types: &[DataType]) -> Option<Overload> {
         ([_, origin], Class::Timestamptz) if class(origin) == Class::Interval => return None,
         ([_, _], Class::Timestamptz) => args.extend([DataType::Utf8, time.clone()]),
         ([_, _, _], Class::Timestamptz) => args.extend([DataType::Utf8, time.clone(), INTERVAL]),
+        ([_, _, _, _], Class::Timestamptz) => args.extend([DataType::Utf8, time.clone(), INTERVAL, DataType::Utf8]),
         _ => return None,
     }
     Some(Overload::new(args, time))
@@ -155,7 +160,7 @@ struct Options {
 impl Options {
     fn of(call: &Call) -> Result<Options> {
         let mut options = Options { zone: None, origin: None, offset: None };
-        for index in 2..call.args.len() {
+        for index in 2..call.args.len().min(OFFSET_ZONE) {
             let array = call.array(index)?;
             match class(array.data_type()) {
                 Class::Text => options.zone = Some(array),
@@ -182,7 +187,14 @@ fn times(call: &Call) -> Result<ArrayRef> {
     let widths = call.array(0)?;
     let widths = widths.as_primitive::<IntervalMonthDayNanoType>();
     let options = Options::of(call)?;
-    let session = if class(call.result) == Class::Timestamptz { call.zone()? } else { Zone::UTC };
+    let session = match class(call.result) {
+        Class::Timestamptz if call.args.len() > OFFSET_ZONE && call.rows > 0 => {
+            let names = call.array(OFFSET_ZONE)?;
+            Zone::of(TimeZone::of_session(names.as_string::<i32>().value(0)).map_err(raise)?)
+        }
+        Class::Timestamptz => call.zone()?,
+        _ => Zone::UTC,
+    };
     let mut zones = LastParsed::new();
     let mut starts: Vec<Option<i64>> = Vec::with_capacity(call.rows);
     for row in 0..call.rows {

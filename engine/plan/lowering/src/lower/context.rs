@@ -131,6 +131,10 @@ impl Context<'_> {
         self.around.statement.relations.defines_aggregate()
     }
 
+    pub fn offset_zone(&self) -> Option<String> {
+        self.around.statement.relations.offset_zone()
+    }
+
     pub fn extracts_decimals(&self) -> bool {
         self.defines_aggregate() || self.around.statement.relations.extracts_decimals()
     }

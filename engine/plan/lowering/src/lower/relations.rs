@@ -20,6 +20,11 @@ pub trait Relations {
         false
     }
 
+    /// `ContinuousDef::time_zone` of the aggregate that the query defines.
+    fn offset_zone(&self) -> Option<String> {
+        None
+    }
+
     /// Whether the client wants decimals from `extract`, although they cannot be infinite.
     fn extracts_decimals(&self) -> bool {
         false

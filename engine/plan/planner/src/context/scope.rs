@@ -39,6 +39,8 @@ pub(crate) struct Scope {
     pub values: OnceLock<Vec<ScalarValue>>,
     /// As `Bindable::finishing`.
     pub finishing: Option<Finishing>,
+    /// A view that is being defined as a continuous aggregate, and what is going to be its `ContinuousDef::time_zone`.
+    pub new_offset_zone: Option<(TableId, String)>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -59,6 +61,7 @@ impl Scope {
             meter: OnceLock::new(),
             values: OnceLock::new(),
             finishing: None,
+            new_offset_zone: None,
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
@@ -98,6 +101,14 @@ impl Scope {
     /// Of a view that is a continuous aggregate with imported or finished rows.
     pub fn stored_rows(&self, view: TableId) -> Option<StoredRows> {
         self.context.relations.aggregates()?.all().get(&view)?.stored_rows()
+    }
+
+    /// `ContinuousDef::time_zone` of a view that is, or is to become, a continuous aggregate.
+    pub fn offset_zone(&self, view: TableId) -> Option<String> {
+        match &self.new_offset_zone {
+            Some((new, zone)) if *new == view => Some(zone.clone()),
+            _ => self.context.relations.aggregates()?.all().get(&view)?.time_zone.clone(),
+        }
     }
 
     /// A relation that the planner itself has named.

@@ -20,14 +20,14 @@ use datafusion::common::Result;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr::Alias;
-use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, not};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Union, ident, lit, not, when};
 use definitions::continuous::{ContinuousDef, Imported};
 use definitions::{TableChunks, TableDef};
 use functions::error::raise;
 use functions::scalar::cast_to;
 use lowering::lower::numbered_name;
 use proto::{ChunkId, Error, SqlState, TimeRanges};
-use semantics::continuous::in_ranges;
+use semantics::continuous::{in_ranges, time_of_label};
 use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -166,12 +166,17 @@ impl Rewriter<'_> {
             Expr::Column(column).alias(name)
         });
         let (start, late) = (|| ident(&layout.columns[Layout::START].0), || ident(&layout.columns[Layout::LATE].0));
-        let mut conditions = vec![in_ranges(start(), &live.union(history))];
+        let (times, time, mut conditions) = (live.union(history), time_of_stored(aggregate, layout)?, Vec::new());
+        if aggregate.bucket.calendar.is_some() {
+            // Only a condition on the start itself excludes chunks.
+            conditions.push(in_ranges(start(), &times.union(&aggregate.bucket.starts_of(&times))));
+        }
+        conditions.push(in_ranges(time.clone(), &times));
         for (only, wanted) in [
             (live.intersection(&aggregate.coverage.archived).without(history), late()),
             (history.without(live), not(late())),
         ] {
-            conditions.extend((!only.is_empty()).then(|| in_ranges(start(), &only.complement()).or(wanted)));
+            conditions.extend((!only.is_empty()).then(|| in_ranges(time.clone(), &only.complement()).or(wanted)));
         }
         filtered(projected(scan, columns.collect())?, conditions)
     }
@@ -205,6 +210,16 @@ impl Rewriter<'_> {
         self.scope.bring(name.clone(), Relation::Table { def: Arc::clone(&def), chunks });
         LogicalPlanBuilder::scan(reference(&name), provider_as_source(Arc::new(provider(name, def))), None)?.build()
     }
+}
+
+/// A time in the bucket of a stored row. An imported or finished row starts with its bucket's label, which may lie in another bucket.
+pub(super) fn time_of_stored(aggregate: &ContinuousDef, layout: &Layout) -> Result<Expr> {
+    let start = ident(&layout.columns[Layout::START].0);
+    if aggregate.bucket.calendar.is_none() {
+        return Ok(start);
+    }
+    let is_partial = if aggregate.has_states() { layout.is_partial() } else { lit(false) };
+    when(is_partial, start.clone()).otherwise(time_of_label(start, &aggregate.bucket))
 }
 
 type Table = (Arc<TableDef>, TableChunks);

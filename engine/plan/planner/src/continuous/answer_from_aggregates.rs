@@ -179,7 +179,7 @@ impl<'a> Rewriter<'a> {
             None => (computed, !aggregate.materialized_only || freshness == Freshness::RealTime),
             Some(_) if aggregate.materialized_only || self.is_refresh => (TimeRanges::default(), false),
             Some(_) => {
-                let later = TimeRanges::between(aggregate.coverage.watermark.unwrap_or(i64::MIN), i64::MAX);
+                let later = aggregate.bucket.buckets_from(aggregate.coverage.watermark.unwrap_or(i64::MIN));
                 (computed.intersection(&later), true)
             }
         }

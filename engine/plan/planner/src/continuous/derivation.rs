@@ -30,20 +30,44 @@ impl Layout {
     /// # Errors
     /// TimescaleDB's for a query that cannot be one.
     pub fn of_view(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
-        Layout::checked(view, source, false, context)
+        Layout::checked(view, source, false, None, context)
     }
 
-    /// As `of_view`, for an aggregate that is going to have no partials.
+    /// As `of_view`, for a query that is being defined. `zone` is going to be the aggregate's `time_zone`.
+    ///
+    /// # Errors
+    /// As `of_view`.
+    pub fn of_new_view(
+        view: TableId,
+        source: TableId,
+        zone: Option<&str>,
+        context: &QueryContext,
+    ) -> proto::Result<Layout> {
+        Layout::checked(view, source, false, zone, context)
+    }
+
+    /// As `of_new_view`, for an aggregate that is going to have no partials.
     ///
     /// # Errors
     /// TimescaleDB's for a bucket that is not valid.
-    pub fn of_buckets(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
-        Layout::checked(view, source, true, context)
+    pub fn of_buckets(
+        view: TableId,
+        source: TableId,
+        zone: Option<&str>,
+        context: &QueryContext,
+    ) -> proto::Result<Layout> {
+        Layout::checked(view, source, true, zone, context)
     }
 
-    fn checked(view: TableId, source: TableId, only_buckets: bool, context: &QueryContext) -> proto::Result<Layout> {
+    fn checked(
+        view: TableId,
+        source: TableId,
+        only_buckets: bool,
+        zone: Option<&str>,
+        context: &QueryContext,
+    ) -> proto::Result<Layout> {
         let derived = |settings: Settings| {
-            with_large_stack(|| derive(view, source, only_buckets, &QueryContext { settings, ..context.clone() }))
+            with_large_stack(|| derive(view, source, only_buckets, zone, &QueryContext { settings, ..context.clone() }))
                 .map_err(from_datafusion)
         };
         let (layout, _) = derived(context.settings.clone())?;
@@ -73,7 +97,7 @@ impl Rewriter<'_> {
     /// As `derive`, with the precision of decimals and the element type of arrays that the partials have. Another release may have
     /// chosen different ones for the same values.
     pub(super) fn stored_layout(&self, aggregate: &ContinuousDef) -> Result<(Layout, LogicalPlan)> {
-        let (mut layout, source) = derive(aggregate.view, aggregate.source, false, &self.scope.context)?;
+        let (mut layout, source) = derive(aggregate.view, aggregate.source, false, None, &self.scope.context)?;
         let partials = self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials));
         let stored = partials.iter().filter_map(Relation::table).flat_map(|table| &table.columns);
         for ((_, ty), stored) in layout.columns.iter_mut().zip(stored) {
@@ -104,9 +128,16 @@ impl Rewriter<'_> {
 }
 
 /// The layout, and the source as the view reads it. `only_buckets` is implied for an aggregate that has no partials.
-fn derive(view: TableId, source: TableId, only_buckets: bool, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
-    let scope =
+fn derive(
+    view: TableId,
+    source: TableId,
+    only_buckets: bool,
+    new_zone: Option<&str>,
+    context: &QueryContext,
+) -> Result<(Layout, LogicalPlan)> {
+    let mut scope =
         Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
+    scope.new_offset_zone = new_zone.map(|zone| (view, zone.to_owned()));
     derive_in(view, source, only_buckets, &session_state(&context.settings, QueryMemory::default()), &scope)
 }
 

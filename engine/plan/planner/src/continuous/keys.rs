@@ -50,7 +50,8 @@ pub(super) fn plan(
     let stored = rewriter.partials(aggregate, layout, (&live, &history), HypertableProvider::with_addresses)?;
     let start = ident(stored.schema().field(Layout::START).name());
     let is_partial = if aggregate.has_states() { layout.is_partial() } else { lit(false) };
-    let head = ADDRESS.iter().map(|(name, _)| ident(*name)).chain([start.clone(), in_ranges(start.clone(), shown)]);
+    let time = time_of_stored(aggregate, layout)?;
+    let head = ADDRESS.iter().map(|(name, _)| ident(*name)).chain([time.clone(), in_ranges(time, shown)]);
     let (rows, head, values) = match grouping.filter(|_| partials.is_some()) {
         Some(grouping) => {
             let found = Match::of(&grouping, layout, &TimeRanges::all(), &scope.context.settings.time_zone)

@@ -100,11 +100,6 @@ impl Layout {
         self.bucket.spans_around(&below).union(&self.bucket.changed_by_rule(stored))
     }
 
-    /// Whether its buckets are of a `date` or a `timestamp`, and have an offset with days.
-    pub fn has_local_offset(&self) -> bool {
-        bucket_of(&self.bucket_key, &DataType::Null).is_none()
-    }
-
     pub(super) fn of(grouping: &Grouping, time: Expr) -> Result<Layout> {
         let (schema, mut keys) = (&grouping.schema, grouping.source_keys());
         let time_type = time.get_type(schema)?;
@@ -113,13 +108,14 @@ impl Layout {
                 .filter(|(bucket, of)| **of == time && bucket.suits(&time_type))
                 .map(|(bucket, _)| bucket)
         };
-        let Some((bucket_key, bucket)) = grouping.keys.iter().find_map(|key| Some((key.clone(), bucket_of(key)?)))
-        else {
+        // Earlier releases took a bucket with a calendar offset for an ordinary key.
+        let buckets = grouping.keys.iter().filter_map(|key| Some((key.clone(), bucket_of(key)?)));
+        let Some((bucket_key, bucket)) = buckets.min_by_key(|(_, bucket)| bucket.calendar.is_some()) else {
             let error = Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 "continuous aggregate view must include a valid time bucket function",
             );
-            return Err(raise(error.hint("Group by time_bucket() of the time column, with constant arguments. For timestamptz, an offset of days needs a time zone; one of months is an origin.")));
+            return Err(raise(error.hint("Group by time_bucket() of the time column, with constant arguments.")));
         };
         keys.retain(|key| *key != bucket_key);
         let mut states = vec![rows_count()];

@@ -19,7 +19,7 @@ use functions::options::QueryMemory;
 use functions::scalar::cast_to;
 use optimizer::rewrites::stages;
 use proto::{ChunkId, TimeRanges};
-use semantics::continuous::{in_ranges, span_start};
+use semantics::continuous::{in_ranges, span_start, time_of_label};
 use semantics::plans::{filtered, projected};
 use std::collections::BTreeSet;
 use tree::stack::with_large_stack;
@@ -38,7 +38,7 @@ pub enum Maintenance {
     Locate { live: TimeRanges, history: TimeRanges },
     /// The addresses of the imported and finished rows of these buckets.
     LocateRows(TimeRanges),
-    /// The bucket of each such row.
+    /// A time in the bucket of each such row.
     Rows(TimeRanges),
     /// All columns of all history and of all imported buckets.
     History,
@@ -101,7 +101,8 @@ impl Maintenance {
             }
             Maintenance::Rows(buckets) => {
                 let all = rewriter.partials(aggregate, &layout, (buckets, buckets), HypertableProvider::new)?;
-                projected(filtered(all, vec![not(is_partial())])?, vec![ident(&layout.columns[Layout::START].0)])
+                let time = time_of_label(ident(&layout.columns[Layout::START].0), &aggregate.bucket);
+                projected(filtered(all, vec![not(is_partial())])?, vec![time])
             }
             Maintenance::Stored(spans) => {
                 let all = rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)?;

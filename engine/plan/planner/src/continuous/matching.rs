@@ -96,8 +96,8 @@ impl Columns<'_> {
             if part == bucket_key && bucket.is_uncut() {
                 return self.column(Layout::START, part);
             }
-            let (own, of) =
-                bucket_of(part, &time_type).or_else(|| bucket_of_truncation(part, &time_type, self.time_zone))?;
+            let (own, of) = bucket_in_session(part, &time_type, Some(self.time_zone))
+                .or_else(|| bucket_of_truncation(part, &time_type, self.time_zone))?;
             // Any time of a span tells its bucket then, and so does the first.
             let first = || self.column(Layout::START, time).map(|start| time_in_bucket(start, bucket));
             (of == time && own.suits(&time_type) && own.is_made_of(bucket, self.times))

@@ -11,7 +11,7 @@ use definitions::continuous::{Imported, StoredRows};
 use functions::error::raise;
 use functions::scalar::cast_to;
 use proto::{Error, TableId};
-use semantics::continuous::in_ranges;
+use semantics::continuous::labels_in;
 use semantics::plans::{filtered, projected, replace_columns};
 use std::sync::Arc;
 use tree::{Builder, Coercion, ExprKind, FromItem, RelationName, Test};
@@ -69,7 +69,7 @@ impl Planner<'_> {
         });
         let select = builder.select(values, Some(FromItem::relation(&def.name, name, row)), is_no_partial);
         let rows = self.lowered(&BoundQuery::of(select)).map_err(raise)?;
-        let condition = in_ranges(column_of(&rows, query.schema().fields().len()), &stored.buckets);
+        let condition = labels_in(column_of(&rows, query.schema().fields().len()), &stored.bucket, &stored.buckets);
         filtered(rows, vec![condition])
     }
 }

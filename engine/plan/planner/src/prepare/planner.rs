@@ -51,8 +51,8 @@ pub(crate) struct Planner<'a> {
     reads_parameters: Cell<bool>,
     /// A view that counts as a continuous aggregate, whether it is one yet or not.
     aggregate: Option<TableId>,
-    /// Whether the query that is being lowered is that of a continuous aggregate.
-    defines_aggregate: Cell<bool>,
+    /// The continuous aggregate whose query is being lowered.
+    lowered_aggregate: Cell<Option<TableId>>,
     is_for_client: Cell<bool>,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Planner<'a> {
             parameters: Vec::new(),
             reads_parameters: Cell::new(false),
             aggregate: None,
-            defines_aggregate: Cell::new(false),
+            lowered_aggregate: Cell::new(None),
             is_for_client: Cell::new(false),
         })
     }
@@ -165,16 +165,16 @@ impl<'a> Planner<'a> {
 
     pub(super) fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
         // What a continuous aggregate stores must not depend on a setting.
-        let inlines =
-            self.scope.shortcuts().takes_always(Shortcut::FunctionInlining) || self.is_of_aggregate(&bound.query);
+        let inlines = self.scope.shortcuts().takes_always(Shortcut::FunctionInlining)
+            || self.aggregate_of(&bound.query).is_some();
         let bound = binder::inline(bound, &self.environment(), !inlines)?;
         self.check_sources(&bound.query)?;
         let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;
         interrupt::check()?;
-        let outer = self.defines_aggregate.replace(self.is_of_aggregate(&bound.query));
+        let outer = self.lowered_aggregate.replace(self.aggregate_of(&bound.query));
         let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
-        self.defines_aggregate.set(outer);
+        self.lowered_aggregate.set(outer);
         check_nesting(&plan).map_err(from_datafusion)?;
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
@@ -183,14 +183,15 @@ impl<'a> Planner<'a> {
         Ok(plan)
     }
 
-    /// A view's query reads its relations as the owner of that view.
-    fn is_of_aggregate(&self, query: &tree::Query) -> bool {
-        let (aggregates, mut found) = (self.scope.context.relations.aggregates(), false);
+    /// The aggregate that has this query. A view's query reads its relations as the owner of that view.
+    fn aggregate_of(&self, query: &tree::Query) -> Option<TableId> {
+        let (aggregates, mut found) = (self.scope.context.relations.aggregates(), None);
         query.visit_queries(&mut |query| {
             for source in query.sources() {
-                if let Rows::Relation(RelationName::Id { reader: Reader::OwnerOf(view), .. }) = &source.rows {
-                    found |=
-                        self.aggregate == Some(*view) || aggregates.is_some_and(|known| known.all().contains_key(view));
+                if let Rows::Relation(RelationName::Id { reader: Reader::OwnerOf(view), .. }) = &source.rows
+                    && (self.aggregate == Some(*view) || aggregates.is_some_and(|known| known.all().contains_key(view)))
+                {
+                    found = Some(*view);
                 }
             }
         });
@@ -296,7 +297,11 @@ impl lower::Relations for Planner<'_> {
     }
 
     fn defines_aggregate(&self) -> bool {
-        self.defines_aggregate.get()
+        self.lowered_aggregate.get().is_some()
+    }
+
+    fn offset_zone(&self) -> Option<String> {
+        self.scope.offset_zone(self.lowered_aggregate.get()?)
     }
 
     fn extracts_decimals(&self) -> bool {

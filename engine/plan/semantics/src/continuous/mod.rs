@@ -9,8 +9,10 @@ mod state_functions;
 mod states;
 mod times;
 
-pub use buckets::{bucket_of, bucket_of_truncation};
-pub use scalar_functions::{PartialsScalar, in_ranges, ranges_of, span_start, time_in_bucket};
+pub use buckets::{bucket_in_session, bucket_of, bucket_of_truncation};
+pub use scalar_functions::{
+    PartialsScalar, in_ranges, labels_in, ranges_of, span_start, time_in_bucket, time_of_label,
+};
 pub use state_functions::StateAggregate;
 pub use states::{States, rows_count};
 pub use times::{compared_times, time_of};

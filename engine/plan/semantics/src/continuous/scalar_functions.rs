@@ -31,6 +31,8 @@ pub enum PartialsScalar {
     Singleton,
     /// For lists of one length, a list of as many `true`. If one of them is NULL it is `{false}`, so that unnesting keeps the row.
     Presence,
+    /// `Bucket::time_of_label`.
+    TimeOfLabel(Bucket),
 }
 
 /// A condition on a time that is never NULL.
@@ -39,6 +41,23 @@ pub fn in_ranges(time: Expr, ranges: &TimeRanges) -> Expr {
         none if none.is_empty() => lit(false),
         all if *all == TimeRanges::all() => lit(true),
         some => ScalarUDF::from(PartialsScalar::InRanges(some.clone())).call(vec![time]),
+    }
+}
+
+/// The condition that a result of `time_bucket` is that of one of these whole `buckets`.
+pub fn labels_in(label: Expr, bucket: &Bucket, buckets: &TimeRanges) -> Expr {
+    if bucket.calendar.is_none() {
+        return in_ranges(label, buckets);
+    }
+    // The first condition only excludes chunks.
+    in_ranges(label.clone(), &bucket.starts_of(buckets)).and(in_ranges(time_of_label(label, bucket), buckets))
+}
+
+/// A time in the bucket for which `time_bucket` gives this `label`.
+pub fn time_of_label(label: Expr, bucket: &Bucket) -> Expr {
+    match bucket.calendar {
+        Some(_) => ScalarUDF::from(PartialsScalar::TimeOfLabel(bucket.clone())).call(vec![label]),
+        None => label,
     }
 }
 
@@ -76,6 +95,7 @@ impl ScalarUDFImpl for PartialsScalar {
             PartialsScalar::Finish(_) => "finish_states",
             PartialsScalar::Singleton => "singleton",
             PartialsScalar::Presence => "presence",
+            PartialsScalar::TimeOfLabel(_) => "time_of_label",
         }
     }
 
@@ -86,7 +106,9 @@ impl ScalarUDFImpl for PartialsScalar {
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match self {
             PartialsScalar::InRanges(_) => Ok(DataType::Boolean),
-            PartialsScalar::SpanStart(_) | PartialsScalar::TimeInBucket(_) => Ok(arguments[0].clone()),
+            PartialsScalar::SpanStart(_) | PartialsScalar::TimeInBucket(_) | PartialsScalar::TimeOfLabel(_) => {
+                Ok(arguments[0].clone())
+            }
             PartialsScalar::Finish(aggregation) => Ok(aggregation.result.arrow()),
             PartialsScalar::Singleton => Ok(DataType::new_list(arguments[0].clone(), true)),
             PartialsScalar::Presence => Ok(DataType::new_list(DataType::Boolean, true)),
@@ -103,6 +125,9 @@ impl ScalarUDFImpl for PartialsScalar {
             PartialsScalar::TimeInBucket(bucket) => {
                 let moved: Int64Array = times()?.unary(bucket.time_in_bucket());
                 column_of(&moved, arguments[0].data_type())?
+            }
+            PartialsScalar::TimeOfLabel(bucket) => {
+                column_of(&times_of_labels(&times()?, bucket), arguments[0].data_type())?
             }
             PartialsScalar::Finish(aggregation) => aggregation.finish_each(&arguments)?,
             PartialsScalar::Singleton => lists_of(Arc::clone(&arguments[0]), vec![1; call.number_rows])?,
@@ -136,6 +161,10 @@ fn contained(times: &Int64Array, ranges: &TimeRanges) -> ArrayRef {
         }
     };
     Arc::new(BooleanArray::from(found))
+}
+
+fn times_of_labels(labels: &Int64Array, bucket: &Bucket) -> Int64Array {
+    Int64Array::from_iter_values(labels.values().iter().copied().map(bucket.time_of_label()))
 }
 
 fn span_starts(times: &Int64Array, bucket: &Bucket) -> Int64Array {

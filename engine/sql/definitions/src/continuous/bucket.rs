@@ -3,11 +3,13 @@
 //! A span is a range of time whose rows are all in one bucket. Most buckets are one span. They are cut where their zone changes its
 //! offset, because an hour of the wall clock may come twice, and where `time_bucket` moves a start back; and those longer than a
 //! week every seven days, so that a new row does not make a month or a year dirty. Near the ends of time, where buckets cannot be
-//! computed, ranges grow to be unbounded.
+//! computed, ranges grow to be unbounded. `calendar_offset` does the same for offsets that have no fixed length.
 
+use super::calendar_offset::{CalendarOffset, Shifted};
 use arrow::datatypes::DataType;
 use proto::{TimeRange, TimeRanges, TimeSlicing};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 use types::bucket::{ORIGIN_US, Width};
 use types::calendar::US_PER_DAY;
 use types::{TimeZone, Zone, is_finite};
@@ -15,6 +17,8 @@ use types::{TimeZone, Zone, is_finite};
 const WEEK_US: i64 = 7 * US_PER_DAY;
 /// A zone's offsets are looked at for so long a time at most.
 const LOOKED_AT_US_MAX: u64 = 40 * 366 * US_PER_DAY as u64;
+/// So many spans at most are compared one by one with those of finer buckets.
+const COMPARED_SPANS_MAX: usize = 5000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Bucket {
@@ -24,6 +28,9 @@ pub struct Bucket {
     /// The elapsed time by which all buckets start later.
     pub offset: i64,
     pub clock: WallClock,
+    /// An offset that has no fixed length. `offset` is zero then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calendar: Option<CalendarOffset>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -43,13 +50,12 @@ impl Bucket {
     }
 
     pub fn plain(width: Width) -> Bucket {
-        Bucket { width, origin: ORIGIN_US, offset: 0, clock: WallClock::Utc }
+        Bucket { width, origin: ORIGIN_US, offset: 0, clock: WallClock::Utc, calendar: None }
     }
 
-    /// Whether the ranges that it computes hold for a column of this type: a date has no hours to be moved by.
+    /// Whether the ranges that it computes hold for a column of this type.
     pub fn suits(&self, ty: &DataType) -> bool {
         ty.is_integer() == (self.clock == WallClock::Integers)
-            && (*ty != DataType::Date32 || self.offset % US_PER_DAY == 0)
     }
 
     /// A query that names a zone which has left the tz database fails before it gets here.
@@ -75,7 +81,7 @@ impl Bucket {
 
     /// Whether every bucket is one span.
     pub fn is_uncut(&self) -> bool {
-        !self.is_long() && self.zone().is_utc()
+        !self.is_long() && self.zone().is_utc() && self.calendar.is_none()
     }
 
     /// Start and end of the bucket at a reading of the wall clock.
@@ -96,8 +102,8 @@ impl Bucket {
         zone.to_utc(local.checked_sub(self.offset)?).checked_add(self.offset)
     }
 
-    /// What the call returns.
-    fn start_at(&self, zone: Zone, time: i64) -> Option<i64> {
+    /// What the call returns, if it has no calendar offset.
+    pub(super) fn start_at(&self, zone: Zone, time: i64) -> Option<i64> {
         self.width.start_in(zone, time.checked_sub(self.offset)?, Some(self.origin)).ok()?.checked_add(self.offset)
     }
 
@@ -114,7 +120,7 @@ impl Bucket {
         self.local_bucket(before.max(after) - 1).is_none_or(|(start, _)| start >= before.min(after))
     }
 
-    fn bucket_at(&self, time: i64) -> Option<TimeRange> {
+    pub(super) fn bucket_at(&self, time: i64) -> Option<TimeRange> {
         let zone = self.zone();
         let east_us = self.east_us(zone, time);
         let (_, end) = self.local_bucket(time.checked_add(east_us)?)?;
@@ -126,11 +132,26 @@ impl Bucket {
 
     /// A function from a time to its span.
     pub fn spans(&self) -> impl Fn(i64) -> Option<TimeRange> {
-        let zone = self.zone();
-        move |time| self.span_at(zone, time)
+        let (zone, shifted) = (self.zone(), Shifted::of(self));
+        move |time| shifted.as_ref().map_or_else(|| self.span_at(zone, time), |shifted| shifted.span_at(time))
     }
 
-    /// `zone` is its own, which the caller has looked up once.
+    /// A function from a time to what the call returns, which is the *label* of its bucket.
+    fn labels(&self) -> impl Fn(i64) -> Option<i64> {
+        let (zone, shifted) = (self.zone(), Shifted::of(self));
+        move |time| shifted.as_ref().map_or_else(|| self.start_at(zone, time), |shifted| shifted.label_at(time))
+    }
+
+    /// A function from a label to a time in its bucket. That is the label itself, except with some calendar offsets.
+    pub fn time_of_label(&self) -> impl FnMut(i64) -> i64 {
+        let (shifted, mut known) = (Shifted::of(self), HashMap::new());
+        move |label| match &shifted {
+            Some(shifted) => *known.entry(label).or_insert_with(|| shifted.time_of_label(label)),
+            None => label,
+        }
+    }
+
+    /// For a bucket without a calendar offset. `zone` is its own, which the caller has looked up once.
     pub fn span_at(&self, zone: Zone, time: i64) -> Option<TimeRange> {
         let east_us = self.east_us(zone, time);
         let (local_start, local_end) = self.local_bucket(time.checked_add(east_us)?)?;
@@ -212,7 +233,24 @@ impl Bucket {
 
     /// The buckets that have any of these times.
     pub fn buckets_around(&self, times: &TimeRanges) -> TimeRanges {
-        self.spans_around(&around(times, |time| self.bucket_at(time)))
+        match Shifted::of(self) {
+            Some(shifted) => shifted.buckets_around(times),
+            None => self.spans_around(&around(times, |time| self.bucket_at(time))),
+        }
+    }
+
+    /// The buckets that have times from `end` on, which is the end of another bucket. With a calendar offset, some may begin before it.
+    pub fn buckets_from(&self, end: i64) -> TimeRanges {
+        let later = TimeRanges::between(end, i64::MAX);
+        if self.calendar.is_some() { self.buckets_around(&later) } else { later }
+    }
+
+    /// The buckets that have these labels.
+    pub fn buckets_labeled(&self, labels: &TimeRanges) -> TimeRanges {
+        match Shifted::of(self) {
+            Some(shifted) => shifted.buckets_labeled(labels),
+            None => self.buckets_around(labels),
+        }
     }
 
     /// The buckets that have no other times.
@@ -222,12 +260,18 @@ impl Bucket {
 
     /// At least what the call returns for these times.
     pub fn starts_of(&self, times: &TimeRanges) -> TimeRanges {
-        self.widened(&self.buckets_around(times))
+        match Shifted::of(self) {
+            Some(shifted) => shifted.starts_of(times),
+            None => self.widened(&self.buckets_around(times)),
+        }
     }
 
     /// At least the times for which the call returns one of these.
     pub fn times_of(&self, starts: &TimeRanges) -> TimeRanges {
-        self.widened(&self.buckets_around(&self.widened(starts)))
+        match Shifted::of(self) {
+            Some(shifted) => shifted.times_of(starts),
+            None => self.widened(&self.buckets_around(&self.widened(starts))),
+        }
     }
 
     /// By as much as a wall clock has ever jumped, where it jumps.
@@ -245,6 +289,11 @@ impl Bucket {
 
     /// Whether every span of `finer` at these times lies in one of its buckets.
     pub fn is_made_of(&self, finer: &Bucket, times: &TimeRanges) -> bool {
+        if self.calendar.is_some() || finer.calendar.is_some() {
+            let is_same = (self.width, self.origin, self.zone(), &self.calendar)
+                == (finer.width, finer.origin, finer.zone(), &finer.calendar);
+            return is_same || self.changes_between_spans(finer, times);
+        }
         let (zone, spans) = (self.zone(), finer.spans());
         if self == finer || (zone.is_utc() && !finer.is_zoned()) {
             return self.is_aligned_with(finer, 0);
@@ -273,6 +322,24 @@ impl Bucket {
         !finer.is_zoned() && times.iter().all(|range| fits(range.start()) && self.clock_changes(zone, range).all(fits))
     }
 
+    /// Whether its label changes only where a span of `finer` starts. This looks at each of its own spans at these times.
+    fn changes_between_spans(&self, finer: &Bucket, times: &TimeRanges) -> bool {
+        let (spans, finer_spans, label) = (self.spans(), finer.spans(), self.labels());
+        let (times, mut budget) = (finer.spans_around(times), 0..COMPARED_SPANS_MAX);
+        for range in times.iter() {
+            let mut time = range.start();
+            while time < range.end() {
+                let Some(span) = budget.next().and_then(|_| spans(time)) else { return false };
+                let starts_span = finer_spans(time).is_some_and(|own| own.start() == time);
+                if !starts_span && label(time) != label(time - 1) {
+                    return false;
+                }
+                time = span.end();
+            }
+        }
+        true
+    }
+
     /// While its wall clock is `ahead` of that of `finer`.
     fn is_aligned_with(&self, finer: &Bucket, ahead: i64) -> bool {
         let divides = match (self.width, finer.width) {
@@ -297,17 +364,23 @@ fn around(times: &TimeRanges, whole: impl Fn(i64) -> Option<TimeRange>) -> TimeR
     grown.collect()
 }
 
-/// The times within the range, but for its start, from which the zone has another offset. No zone changes twice in a day.
+/// The times within the range, but for its start, from which the zone has another offset.
 fn offset_changes(zone: Zone, range: TimeRange) -> impl Iterator<Item = i64> {
-    let last = if zone.is_utc() { range.start() } else { range.end() - 1 };
+    let changes = (!zone.is_utc()).then(|| changes_of(range, move |time| zone.offset_at(time)));
+    changes.into_iter().flatten()
+}
+
+/// The same for any offset of a zone. No zone changes twice in a day.
+pub(super) fn changes_of<T: PartialEq>(range: TimeRange, offset_at: impl Fn(i64) -> T) -> impl Iterator<Item = i64> {
+    let last = range.end() - 1;
     (range.start()..last).step_by(US_PER_DAY as usize).filter_map(move |mut before| {
-        let (offset, mut after) = (zone.offset_at(before), before.saturating_add(US_PER_DAY).min(last));
-        if zone.offset_at(after) == offset {
+        let (offset, mut after) = (offset_at(before), before.saturating_add(US_PER_DAY).min(last));
+        if offset_at(after) == offset {
             return None;
         }
         while after - before > 1 {
             let middle = before.midpoint(after);
-            if zone.offset_at(middle) == offset { before = middle } else { after = middle }
+            if offset_at(middle) == offset { before = middle } else { after = middle }
         }
         Some(after)
     })

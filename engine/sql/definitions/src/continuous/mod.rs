@@ -14,9 +14,11 @@
 //! - An aggregate with [`Finished`] rows shows those, and not its partials, up to its watermark.
 
 mod bucket;
+mod calendar_offset;
 mod shape;
 
 pub use bucket::{Bucket, WallClock};
+pub use calendar_offset::CalendarOffset;
 pub use shape::Shape;
 
 use crate::{ChunkDef, DateParsingContext, SharedMap, TableDef};
@@ -53,6 +55,10 @@ pub struct ContinuousDef {
     /// How the times in its view are read, where an earlier release stored that as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reading: Option<DateParsingContext>,
+    /// The zone in which its calls of `time_bucket` count the days and months of an offset, whichever session reads or refreshes it.
+    /// `None`: it has no such call, or an earlier release has defined it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
     pub coverage: Coverage,
     #[serde(skip)]
     pub layout: KnownLayout,
@@ -82,6 +88,7 @@ pub struct Finishing {
 #[derive(Clone, PartialEq)]
 pub struct StoredRows {
     pub partials: TableId,
+    pub bucket: Bucket,
     pub buckets: TimeRanges,
     pub columns: Finished,
 }
@@ -251,7 +258,7 @@ impl ContinuousDef {
                 (imported.buckets.clone(), Finished { bucket_column: Some(imported.bucket_column), count_column: None })
             }
         };
-        Some(StoredRows { partials: self.partials, buckets, columns })
+        Some(StoredRows { partials: self.partials, bucket: self.bucket.clone(), buckets, columns })
     }
 
     /// The spans that rows of the hypertable at these times count in.

@@ -41,6 +41,7 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
             vec![time, called("uuid", Vec::new(), context)?]
         }
         "time_bucket" | BUCKET if has_zone => args[..given_count(call, 3)].to_vec(),
+        "time_bucket" if args.len() == 3 && context.offset_zone().is_some() => args.to_vec(),
         BUCKET => args[..given_count(call, 2)].to_vec(),
         LOCF => carried(call, args, ty)?,
         INTERPOLATE if given_count(call, 1) > 1 => args.to_vec(),
@@ -49,21 +50,45 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
         "into_array" => vec![args[0].clone(), Value::null(ty.innermost().0)?],
         _ => return Ok(None),
     };
-    if let ("time_bucket", [_, _, _, _, offset]) = (name, &mut args[..])
-        && context.defines_aggregate()
-        && let Some(elapsed) = constant_value(&call.args[4], context)?.and_then(without_days)
-    {
-        *offset = Value::literal(elapsed);
+    if name == "time_bucket" && context.defines_aggregate() && *ty.unlimited() == PgType::Timestamptz {
+        fix_offset_zone(call, &mut args, context)?;
     }
     registered(name, args, ty, context).map(Some)
 }
 
-/// An offset with 24 hours for each of its days, because the buckets of a continuous aggregate must not depend on the session's zone.
-fn without_days(offset: ScalarValue) -> Option<ScalarValue> {
-    let ScalarValue::IntervalMonthDayNano(Some(by)) = offset else { return None };
+/// The buckets of a continuous aggregate must not depend on the session, so its own zone counts the days and months of an offset.
+fn fix_offset_zone(call: &tree::Call, args: &mut Vec<Value>, context: &Context) -> Result<()> {
+    let (last, has_zone) = (args.len() - 1, args.len() == 5);
+    if last < 2 || *call.args[last].ty.unlimited() != PgType::Interval {
+        return Ok(());
+    }
+    let Some(ScalarValue::IntervalMonthDayNano(Some(by))) = constant_value(&call.args[last], context)? else {
+        return Ok(());
+    };
+    match context.offset_zone() {
+        _ if by.months == 0 && by.days == 0 => {}
+        Some(zone) if zone != "UTC" || by.months != 0 => {
+            if !has_zone {
+                args.insert(2, Value::literal("UTC"));
+                args.insert(3, Value::null(&PgType::Timestamptz)?);
+            }
+            args.push(Value::literal(zone.as_str()));
+        }
+        None if !has_zone => {}
+        // In UTC a day has 24 hours. So it has in the aggregates of earlier releases, which have no zone.
+        _ => {
+            if let Some(elapsed) = without_days(by) {
+                args[last] = Value::literal(elapsed);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The offset with 24 hours for each of its days.
+fn without_days(by: IntervalMonthDayNano) -> Option<ScalarValue> {
     let nanoseconds = i64::from(by.days).checked_mul(US_PER_DAY * 1000)?.checked_add(by.nanoseconds)?;
-    let elapsed = IntervalMonthDayNano::new(by.months, 0, nanoseconds);
-    (by.days != 0).then_some(ScalarValue::IntervalMonthDayNano(Some(elapsed)))
+    Some(ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano::new(by.months, 0, nanoseconds))))
 }
 
 /// The number of arguments without the NULL constants at their end, but at least `required`.
