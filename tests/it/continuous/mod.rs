@@ -7,6 +7,7 @@ mod imported;
 mod laws;
 mod model;
 mod offsets;
+mod row_security;
 
 mod upgraded;
 

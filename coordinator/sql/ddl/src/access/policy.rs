@@ -2,6 +2,7 @@
 
 use super::grant::checked_grantee;
 use crate::Context;
+use crate::caller::Name;
 use crate::definition::{bind, of_table};
 use crate::errors::{syntax_error, undefined_object, wrong_object};
 use crate::lookup::{owned, skip_or};
@@ -12,14 +13,40 @@ use definitions::TableDef;
 use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::Result;
 use std::sync::Arc;
-use syntax::ast::{self, Ident, PolicyStmt, QualifiedName};
+use syntax::ast::{self, AlterTableStmt, Ident, PolicyStmt, QualifiedName};
 
 async fn table_of(session: &mut dyn Context, name: &QualifiedName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
-    let table = owned(session, &name.schema_and_name(), if_exists).await?;
+    let name = name.schema_and_name();
+    check_no_aggregate(session, &name).await?;
+    let table = owned(session, &name, if_exists).await?;
     match table.as_ref().filter(|table| table.query.is_some()) {
         Some(view) => Err(wrong_object(format!("\"{}\" is not a table", view.name))),
         None => Ok(table),
     }
+}
+
+/// # Errors
+/// `42809` for a continuous aggregate, which as a view can have no row security.
+async fn check_no_aggregate(session: &mut dyn Context, name: &Name) -> Result<()> {
+    let catalog = session.catalog().await;
+    if !session.find(&catalog, name).is_some_and(|found| catalog.aggregates().contains_key(&found.id())) {
+        return Ok(());
+    }
+    Err(wrong_object(format!("continuous aggregate \"{}\" cannot have row security", name.1))
+        .detail("Whoever may read a continuous aggregate sees all of its rows.")
+        .hint(
+            "Grant only a view WITH (security_barrier) that filters the aggregate. Or let roles query the hypertable: \
+             a query uses the aggregate if the hypertable's policies read only the aggregate's keys.",
+        ))
+}
+
+/// The same check for an `ALTER` that switches row security on or off.
+pub(crate) async fn check_switches(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<()> {
+    use ast::AlterTableCmd::{EnableRowSecurity, ForceRowSecurity};
+    if alter.commands.iter().any(|command| matches!(command, EnableRowSecurity(_) | ForceRowSecurity(_))) {
+        check_no_aggregate(session, &alter.name.schema_and_name()).await?;
+    }
+    Ok(())
 }
 
 fn find<'a>(table: &'a TableDef, name: &Ident) -> Result<&'a PolicyDef> {

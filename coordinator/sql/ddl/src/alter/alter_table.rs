@@ -22,6 +22,7 @@ use syntax::ast::{AlterTableCmd, AlterTableStmt, ColumnChange, ConstraintAttribu
 
 pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
+    crate::access::policy::check_switches(session, alter).await?;
     let name = alter.name.schema_and_name();
     let ordered = in_passes(&alter.commands);
     for step in ordered.chunk_by(|a, b| type_change(a).is_some() && type_change(b).is_some()) {

@@ -20,6 +20,7 @@ use types::Collation;
 /// `42809` for another kind of relation; those of the new columns' expressions.
 pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<()> {
     session.check_writable("ALTER MATERIALIZED VIEW")?;
+    crate::access::policy::check_switches(session, alter).await?;
     let (name, catalog) = (alter.name.schema_and_name(), session.catalog().await);
     let Some(found) = session.find(&catalog, &name) else {
         return session.skip_missing(&catalog, &name, alter.if_exists, no_relation(&name));

@@ -10,7 +10,8 @@
 use super::answer_from_aggregates::{Freshness, Rewriter};
 use super::calls::StoredCall;
 use super::collected::unnested;
-use super::grouping::{Grouping, SOURCE, Step, paired, replaced};
+use super::grouping::{Grouping, SOURCE, joined, paired, replaced};
+use super::guards::guarded;
 use super::layout::Layout;
 use super::matching::Match;
 use crate::context::Relation;
@@ -97,21 +98,16 @@ impl Answer<'_> {
 
     fn partials(&self, rewriter: &Rewriter<'_>, times: &TimeRanges) -> Result<LogicalPlan> {
         let (live, history) = (self.live.intersection(times), self.history.intersection(times));
-        let mut conditions = self.found.filters.clone();
-        conditions.extend(self.aggregate.finished.map(|_| self.layout.is_partial()));
-        filtered(
-            rewriter.partials(self.aggregate, &self.layout, (&live, &history), HypertableProvider::new)?,
-            conditions,
-        )
+        let stored = rewriter.partials(self.aggregate, &self.layout, (&live, &history), HypertableProvider::new)?;
+        let partials = filtered(stored, self.aggregate.finished.iter().map(|_| self.layout.is_partial()).collect())?;
+        filtered(guarded(partials, &self.found.guards)?, self.found.filters.clone())
     }
 
     fn rows(&self, rewriter: &Rewriter<'_>) -> Result<LogicalPlan> {
-        let conditions = [
-            vec![in_ranges(self.layout.time.clone(), &self.raw.without(&self.ignored))],
-            self.grouping.filters.clone(),
-        ]
-        .concat();
-        filtered(rewriter.source(&self.grouping.source, None)?, conditions)
+        let Grouping { source, guards, filters, .. } = self.grouping;
+        let counted = in_ranges(self.layout.time.clone(), &self.raw.without(&self.ignored));
+        let rows = filtered(rewriter.source(source, None)?, vec![counted])?;
+        filtered(guarded(rows, guards)?, filters.clone())
     }
 
     /// With the types that the GROUP BY had.
@@ -229,19 +225,6 @@ fn table(relation: Option<Relation>) -> Result<Table> {
         Some(Relation::Table { def, chunks }) => Ok((def, chunks)),
         _ => Err(raise(Error::internal("a continuous aggregate has lost a table"))),
     }
-}
-
-/// The plan with the joins and conditions of a grouping. `above` says how it names what those read of the source.
-pub(super) fn joined(mut plan: LogicalPlan, steps: &[Step], above: impl Fn(&Expr) -> Expr) -> Result<LogicalPlan> {
-    for step in steps {
-        plan = match step {
-            Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
-            Step::Join { other, kind, condition } => LogicalPlanBuilder::from(plan)
-                .join_on(LogicalPlan::clone(other), *kind, condition.iter().map(&above))?
-                .build()?,
-        };
-    }
-    Ok(plan)
 }
 
 /// Under names that no column of a user's has.

@@ -9,6 +9,7 @@
 use super::answer::Answer;
 use super::basis::{Window, candidates};
 use super::grouping::{Grouping, invalid, replaced};
+use super::guards::behind_barrier;
 use super::layout::Layout;
 use super::matching::{self, Match};
 use crate::context::{Aggregates, Relation, Scope};
@@ -212,6 +213,7 @@ impl<'a> Rewriter<'a> {
             AggregateUse::Off => return Ok(None),
         };
         let Some(grouping) = Grouping::of(groups, self.state, &|node| self.aggregates_of(node).is_some()) else {
+            self.note_unfit_guard(groups);
             return Ok(None);
         };
         let (aggregates, times) = self.aggregates_of(&grouping.source).expect("the grouping was found by it");
@@ -230,6 +232,21 @@ impl<'a> Rewriter<'a> {
             reasons.into_iter().for_each(|why| self.scope.note(why));
         }
         best.map(|answer| self.answered(answer)).transpose()
+    }
+
+    /// Tells EXPLAIN if the GROUP BY has no normal form only because of what is behind a security barrier.
+    fn note_unfit_guard(&self, groups: &Aggregate) {
+        let hidden = |node: &LogicalPlan| {
+            let below = std::iter::successors(behind_barrier(node), |node| node.inputs().first().copied());
+            below
+                .take_while(|node| !matches!(node, LogicalPlan::Aggregate(_)))
+                .find_map(|node| self.aggregates_of(node))
+        };
+        let Some(grouping) = Grouping::of(groups, self.state, &|node| hidden(node).is_some()) else { return };
+        for aggregate in hidden(&grouping.source).into_iter().flat_map(|(aggregates, _)| aggregates) {
+            let why = "a row security policy or a security barrier must be evaluated for each row";
+            self.scope.note(format!("{} is not used: {why}", self.aggregates.name(aggregate.view)));
+        }
     }
 
     /// Those over the table that this node scans, if it has any, and the times of its chunks.

@@ -3,6 +3,7 @@
 //!
 //! Only operators that treat each row of the source by itself are looked through. The rows may therefore be grouped before them.
 
+use super::guards::{Guard, behind_barrier};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, Result, TableReference};
 use datafusion::error::DataFusionError;
@@ -10,16 +11,18 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Aggregate, Between, Expr, Join, LogicalPlan, Projection, ident};
+use datafusion::logical_expr::{Aggregate, Between, Expr, Join, LogicalPlan, LogicalPlanBuilder, Projection, ident};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::error::raise;
 use lowering::lower::numbered_name;
 use proto::{Error, SqlState};
-use semantics::plans::has_part;
+use semantics::plans::{filtered, has_part, projected};
 use std::sync::Arc;
 
 /// The relation of the source's columns. Those of joined tables have none.
 pub(super) const SOURCE: &str = "source";
+/// DataFusion's name for the column in which a mark join says whether a row has a match.
+const MARK: &str = "mark";
 /// Resolving projections may double an expression at each of them.
 const EXPRESSION_PARTS_MAX: usize = 2000;
 
@@ -27,6 +30,8 @@ pub(super) struct Grouping {
     pub source: LogicalPlan,
     /// Its columns, as the expressions here name them.
     pub schema: DFSchema,
+    /// They come before all else, the innermost first.
+    pub guards: Vec<Guard>,
     /// Over the source alone.
     pub filters: Vec<Expr>,
     pub steps: Vec<Step>,
@@ -36,6 +41,7 @@ pub(super) struct Grouping {
     pub output: DFSchemaRef,
 }
 
+#[derive(Clone)]
 pub(super) enum Step {
     /// With the rows so far on the left.
     Join {
@@ -46,9 +52,19 @@ pub(super) enum Step {
     Filter(Expr),
 }
 
+impl Step {
+    pub fn condition_mut(&mut self) -> Option<&mut Expr> {
+        match self {
+            Step::Join { condition, .. } => condition.as_mut(),
+            Step::Filter(condition) => Some(condition),
+        }
+    }
+}
+
 /// What an operator yields.
 pub(super) struct Rows<'a> {
     pub source: &'a LogicalPlan,
+    guards: Vec<Guard>,
     pub filters: Vec<Expr>,
     pub steps: Vec<Step>,
     pub columns: Vec<Expr>,
@@ -63,7 +79,11 @@ impl Grouping {
         if has_sets || groups.schema.fields().len() != groups.group_expr.len() + groups.aggr_expr.len() {
             return None;
         }
-        let Rows { source, filters, mut steps, columns } = Rows::of(&groups.input, is_source)?;
+        let Rows { source, mut guards, filters, mut steps, columns } = Rows::of(&groups.input, is_source)?;
+        // Only a guard can ask a subquery under an OR, because no call reads its answer.
+        if steps.iter().any(|step| matches!(step, Step::Join { kind: JoinType::LeftMark, .. })) {
+            return None;
+        }
         let simplifier = ExprSimplifier::new(
             SimplifyContext::builder().with_config_options(Arc::clone(state.config_options())).build(),
         );
@@ -73,14 +93,14 @@ impl Grouping {
                 .map(|expr| Some(folded(resolved(expr, groups.input.schema(), &columns)?, &simplifier)))
                 .collect()
         };
-        for step in &mut steps {
-            if let Step::Filter(condition) | Step::Join { condition: Some(condition), .. } = step {
-                *condition = folded(std::mem::take(condition), &simplifier);
-            }
+        let all_steps = guards.iter_mut().flat_map(|guard| &mut guard.0).chain(&mut steps);
+        for condition in all_steps.filter_map(Step::condition_mut) {
+            *condition = folded(std::mem::take(condition), &simplifier);
         }
         Some(Grouping {
             source: source.clone(),
             schema: DFSchema::try_from_qualified_schema(SOURCE, source.schema().as_arrow()).ok()?,
+            guards,
             filters: filters.into_iter().map(|filter| folded(filter, &simplifier)).collect(),
             steps,
             keys: normal(&groups.group_expr)?,
@@ -121,7 +141,7 @@ impl<'a> Rows<'a> {
     pub fn of(plan: &'a LogicalPlan, is_source: IsSource<'_>) -> Option<Rows<'a>> {
         if is_source(plan) {
             let columns = plan.schema().fields().iter().map(|field| source_column(field.name())).collect();
-            return Some(Rows { source: plan, filters: Vec::new(), steps: Vec::new(), columns });
+            return Some(Rows { source: plan, guards: Vec::new(), filters: Vec::new(), steps: Vec::new(), columns });
         }
         match plan {
             LogicalPlan::SubqueryAlias(alias) => Rows::of(&alias.input, is_source),
@@ -150,6 +170,13 @@ impl<'a> Rows<'a> {
             LogicalPlan::Join(join) if join.null_equality == NullEquality::NullEqualsNothing && !join.null_aware => {
                 Rows::joined(join, true, is_source).or_else(|| Rows::joined(join, false, is_source))
             }
+            LogicalPlan::Extension(_) => {
+                let Rows { source, mut guards, filters, steps, columns } = Rows::of(behind_barrier(plan)?, is_source)?;
+                guards.push(Guard(filters.into_iter().map(Step::Filter).chain(steps).collect()));
+                // A guard passes on only the source's columns.
+                let is_plain = columns.iter().all(is_of_source);
+                is_plain.then_some(Rows { source, guards, filters: Vec::new(), steps: Vec::new(), columns })
+            }
             _ => None,
         }
     }
@@ -159,6 +186,7 @@ impl<'a> Rows<'a> {
             (kind @ (JoinType::Inner | JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti), true) => {
                 (&join.left, &join.right, kind)
             }
+            (JoinType::LeftMark, true) => (&join.left, &join.right, JoinType::LeftMark),
             (kind @ (JoinType::Inner | JoinType::Right), false) => (&join.right, &join.left, kind.swap()),
             _ => return None,
         };
@@ -177,6 +205,13 @@ impl<'a> Rows<'a> {
         if let Some(filter) = &join.filter {
             conditions.push(resolved(filter, &join.left.schema().join(join.right.schema()).ok()?, &both)?);
         }
+        if kind == JoinType::LeftMark {
+            if rows.source.schema().has_column_with_unqualified_name(MARK) {
+                return None;
+            }
+            both.truncate(rows.columns.len());
+            both.push(ident(mark_name(&renamed.schema)?));
+        }
         rows.steps.push(Step::Join {
             other: Arc::new(LogicalPlan::Projection(renamed)),
             kind,
@@ -185,6 +220,29 @@ impl<'a> Rows<'a> {
         both.truncate(join.schema.fields().len());
         Some(Rows { columns: both, ..rows })
     }
+}
+
+/// The plan with the joins and conditions of a grouping. `above` says how it names what those read of the source.
+pub(super) fn joined(mut plan: LogicalPlan, steps: &[Step], above: impl Fn(&Expr) -> Expr) -> Result<LogicalPlan> {
+    for step in steps {
+        plan = match step {
+            Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
+            Step::Join { other, kind, condition } => LogicalPlanBuilder::from(plan)
+                .join_on(LogicalPlan::clone(other), *kind, condition.iter().map(&above))?
+                .build()?,
+        };
+        if let Step::Join { other, kind: JoinType::LeftMark, .. } = step {
+            let mut columns = plan.schema().columns().into_iter().map(Expr::Column).collect::<Vec<_>>();
+            let mark = columns.pop().zip(mark_name(other.schema())).map(|(mark, name)| mark.alias(name));
+            plan = projected(plan, columns.into_iter().chain(mark).collect())?;
+        }
+    }
+    Ok(plan)
+}
+
+/// The name that the mark of a join with these rows gets, so that the marks of several joins differ.
+fn mark_name(other: &DFSchema) -> Option<String> {
+    Some(format!("{}_{MARK}", other.fields().first()?.name()))
 }
 
 pub(super) fn source_column(name: &str) -> Expr {

@@ -1,6 +1,6 @@
 //! The plan with which `DELETE` finds the stored rows of an aggregate by the bucket and the keys that its view shows.
 
-use super::answer::{joined, numbered};
+use super::answer::{numbered, time_of_stored};
 use super::answer_from_aggregates::Rewriter;
 use super::calls::StoredCall;
 use super::derivation::view_grouping;
@@ -62,7 +62,7 @@ pub(super) fn plan(
             let pairs = of_rows.into_iter().zip(head.split_off(ADDRESS.len() + 2)).collect::<Vec<_>>();
             let above = |expr: &Expr| replaced(expr.clone(), |part| paired(&pairs, part));
             let values = keys.iter().flat_map(|shown| &shown.key).map(above).collect::<Vec<_>>();
-            (joined(rows, &grouping.steps, above)?, head, values)
+            (super::grouping::joined(rows, &grouping.steps, above)?, head, values)
         }
         None => {
             let table = rewriter.aggregates.unchecked(&RelationName::unchecked(aggregate.partials));

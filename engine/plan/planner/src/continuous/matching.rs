@@ -2,6 +2,7 @@
 
 use super::calls::StoredCall;
 use super::grouping::{Grouping, is_of_source, replaced};
+use super::guards::Guard;
 use super::layout::Layout;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{Column, ScalarValue};
@@ -10,7 +11,9 @@ use exec::parameter::placeholder::with_values;
 use functions::scalar::cast_to;
 use optimizer::rewrites::meaning::equate_signed_zeros::may_show_sign;
 use proto::TimeRanges;
-use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
+use semantics::continuous::{bucket_in_session, bucket_of_truncation, compared_times, time_in_bucket};
+
+const OTHER_COLUMNS: &str = "a row security policy or a security barrier reads a column that is not among its keys";
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.
@@ -19,6 +22,8 @@ pub(super) struct Match {
     pub stored: Vec<(Expr, Expr)>,
     /// One for each call.
     pub calls: Vec<StoredCall>,
+    /// Its guards, over the partials.
+    pub guards: Vec<Guard>,
     /// Its conditions on keys, over the partials.
     pub filters: Vec<Expr>,
     /// Its conditions on the time itself.
@@ -42,6 +47,8 @@ impl Match {
         if !layout.filters.iter().all(|filter| grouping.filters.contains(filter)) {
             return Err("it has a condition that the query has not");
         }
+        let guards = grouping.guards.iter().map(|guard| guard.translated(|condition| columns.translated(condition)));
+        let guards = guards.collect::<Option<Vec<_>>>().ok_or(OTHER_COLUMNS)?;
         let (mut filters, mut time_filters) = (Vec::new(), Vec::new());
         for filter in grouping.filters.iter().filter(|filter| !layout.filters.contains(filter)) {
             match columns.translated(filter) {
@@ -67,7 +74,7 @@ impl Match {
         }
         let has_all_keys = layout.keys.iter().chain([&layout.bucket_key]).all(|key| grouping.keys.contains(key));
         let has_same_groups = has_all_keys && grouping.steps.is_empty() && grouping.keys.iter().all(is_of_source);
-        Ok(Match { keys, stored, calls, filters, time_filters, has_same_groups })
+        Ok(Match { keys, stored, calls, guards, filters, time_filters, has_same_groups })
     }
 }
 

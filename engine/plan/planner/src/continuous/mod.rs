@@ -3,7 +3,7 @@
 //! Between analysis and optimization, `answer_from_aggregates` looks at each GROUP BY. `grouping` brings it into a normal form over the rows of
 //! one source. The `layout` of an aggregate is that form of its own definition (`derivation`). `matching` says whether the one can be computed
 //! from the other, and `answer` makes the plan: partials, and the source's rows where those are dirty. The GROUP BY in an
-//! aggregate's view must be answered so; any other over its hypertable may be.
+//! aggregate's view must be answered so; any other over its hypertable may be. `guards` applies row security to such an answer.
 //!
 //! `calls` says what is stored for each aggregate function, with `joined` and `collected` for those that have no states of their own.
 //!
@@ -17,6 +17,7 @@ mod calls;
 mod collected;
 mod derivation;
 mod grouping;
+mod guards;
 mod immutable;
 mod joined;
 mod keys;
