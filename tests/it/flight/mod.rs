@@ -7,6 +7,7 @@ mod metadata;
 mod nodes;
 mod one_call;
 mod sessions;
+mod sums;
 
 use crate::cluster::{Cluster, Process, Shape, binary, scratch_dir};
 use crate::slt;

@@ -84,6 +84,8 @@ impl Prepared {
 pub struct OutputColumn {
     pub name: String,
     pub ty: PgType,
+    /// The scale of a sum whose `ty` is `numeric` without limits, if all its values have one.
+    pub sum_scale: Option<u8>,
     /// The domain whose base type `ty` is. Clients are told only the latter.
     pub domain: Option<DomainRef>,
     /// `None` is the default one. Clients are not told it.
@@ -97,7 +99,12 @@ pub struct OutputColumn {
 impl OutputColumn {
     /// A column that belongs to no table.
     pub fn computed(name: impl Into<String>, ty: PgType) -> OutputColumn {
-        OutputColumn { name: name.into(), ty, domain: None, collation: None, table_oid: 0, attnum: 0 }
+        OutputColumn { name: name.into(), ty, sum_scale: None, domain: None, collation: None, table_oid: 0, attnum: 0 }
+    }
+
+    /// The type in which Arrow clients and Parquet files get the column. They have no decimals without a scale.
+    pub fn columnar_type(&self) -> PgType {
+        self.sum_scale.map_or_else(|| self.ty.clone(), |scale| PgType::Numeric(Some((38, scale.into()))))
     }
 
     /// Whether a client that was told of one list of columns can read rows of the other. They may come from other tables.
@@ -105,7 +112,9 @@ impl OutputColumn {
         // An enum stays the same type when its labels change.
         let is_kept = |a: &PgType, b: &PgType| a == b || (a.innermost().0.as_user_type().is_some() && a.same_as(b));
         told.len() == now.len()
-            && told.iter().zip(now).all(|(told, now)| is_kept(&told.ty, &now.ty) && told.name == now.name)
+            && told.iter().zip(now).all(|(told, now)| {
+                is_kept(&told.ty, &now.ty) && (&told.name, told.sum_scale) == (&now.name, now.sum_scale)
+            })
     }
 }
 

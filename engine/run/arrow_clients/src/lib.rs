@@ -66,7 +66,7 @@ fn is_padded(ty: &PgType) -> bool {
 /// A result's column for a client, in the form of [`client_field`].
 ///
 /// # Errors
-/// `XX000` for a column that is not of the type, `22008` for a time that has no such form.
+/// `XX000` for a column that is not of the type, `22008` for a time that has no such form, and `22003` for such a number.
 pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: Forms) -> Result<ArrayRef> {
     let wanted = client_type(ty, forms);
     if *array.data_type() == wanted && !is_padded(ty) {
@@ -98,8 +98,8 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
             |_| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "a time before 1677 or after 2262 has no nanoseconds");
         return exact(array, &wanted).map_err(outside);
     }
-    if let (DataType::Decimal128(..), false) = (&wanted, matches!(array.data_type(), DataType::Decimal128(..))) {
-        return numeric::to_decimals(array, &wanted);
+    if let (DataType::Decimal128(_, scale), false) = (&wanted, matches!(array.data_type(), DataType::Decimal128(..))) {
+        return decimals(array, &wanted, *scale);
     }
     if let (DataType::List(field), Some(list), PgType::Array(element)) = (&wanted, array.as_list_opt::<i32>(), ty) {
         let values = outgoing(list.values(), element, context, forms)?;
@@ -108,6 +108,20 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
         return Ok(Arc::new(list.map_err(|error| Error::internal(error.to_string()))?));
     }
     exact(array, &wanted).map_err(|error| Error::internal(error.message))
+}
+
+/// Exact numbers as decimals of the type `wanted`, which has this `scale`. None is rounded.
+fn decimals(array: &ArrayRef, wanted: &DataType, scale: i8) -> Result<ArrayRef> {
+    let (numbers, hint) = (numeric::Numbers::new(array)?, "Cast the column to text or to float8.");
+    for row in 0..array.len() {
+        let number = numbers.get(row)?;
+        let has_more = |digits: Option<u32>| digits.is_some_and(|digits| i64::from(digits) > i64::from(scale.max(0)));
+        if let Some(number) = number.filter(|number| has_more(number.scale()) && has_more(number.scale_min())) {
+            let text = format!("{number} does not fit a decimal of scale {scale}");
+            return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, text).hint(hint));
+        }
+    }
+    numeric::to_decimals(array, wanted).map_err(|error| error.hint(hint))
 }
 
 /// A client's column as one of `ty`, converted as PostgreSQL converts what is assigned to a column; text is read as the text

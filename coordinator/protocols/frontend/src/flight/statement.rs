@@ -66,7 +66,7 @@ pub(super) async fn prepared(sql_session: &mut dyn SqlSession, sql: &str) -> Res
 }
 
 fn rows_of(columns: &[OutputColumn], forms: Forms) -> ClientRows {
-    ClientRows::new(columns.iter().map(|column| (column.name.clone(), column.ty.clone())), forms)
+    ClientRows::new(columns.iter().map(|column| (column.name.clone(), column.columnar_type())), forms)
 }
 
 fn schema_of(columns: &[OutputColumn], forms: Forms) -> SchemaRef {

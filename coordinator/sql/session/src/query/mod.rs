@@ -91,6 +91,7 @@ fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> Outp
     OutputColumn {
         name: column.name.clone(),
         ty: column.ty.clone(),
+        sum_scale: column.sum_scale,
         domain: column.domain,
         collation: column.collation,
         table_oid: place.and(column.table).map_or(0, |table| table.0),

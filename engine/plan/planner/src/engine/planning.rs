@@ -346,7 +346,8 @@ fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionSta
     let values = params.iter().map(|param| param.value.clone()).collect::<Vec<_>>();
     let planned = Planner::reading_as(state, scope, &reading)?.with_parameters(&values).plan(&*prepared.query)?;
     let same_shape = |a: &OutputColumn, b: &OutputColumn| {
-        a.name == b.name && (a.ty == b.ty || (a.ty.innermost().0.as_user_type().is_some() && a.ty.same_as(&b.ty)))
+        (&a.name, a.sum_scale) == (&b.name, b.sum_scale)
+            && (a.ty == b.ty || (a.ty.innermost().0.as_user_type().is_some() && a.ty.same_as(&b.ty)))
     };
     let same = planned.columns.len() == prepared.columns.len()
         && planned.columns.iter().zip(prepared.columns()).all(|(a, b)| same_shape(a, b));

@@ -1,6 +1,7 @@
 //! Binding and lowering.
 //!
-//! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result.
+//! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result,
+//! with the help of `sum_scales`.
 //! `imported` adds the imported and finished rows to the view of a continuous aggregate.
 
 mod imported;
@@ -8,6 +9,7 @@ mod lookups;
 mod output;
 mod planner;
 mod promql;
+mod sum_scales;
 
 pub use output::OutputColumn;
 pub(crate) use output::with_record_fields;

@@ -17,6 +17,8 @@ pub struct OutputColumn {
     pub ty: PgType,
     /// The type without the precision and scale in which the plan holds a computed `numeric`.
     pub declared: PgType,
+    /// The scale of a sum whose `ty` is `numeric` without limits, if all its values have one.
+    pub sum_scale: Option<u8>,
     pub domain: Option<tree::DomainRef>,
     pub collation: Option<Collation>,
     /// The name its relation has in the statement; `None` for a computed column.
@@ -41,6 +43,7 @@ pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope)
             name: column.name.clone(),
             ty: client_type(&column.ty, field),
             declared: column.ty.external(),
+            sum_scale: None,
             domain: bound.domains.get(at).copied().flatten(),
             collation: bound.collations.get(at).copied().flatten(),
             relation,

@@ -2,6 +2,7 @@
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
 use super::output::{OutputColumn, output_columns};
+use super::sum_scales::sum_scales;
 use crate::bindable::{Bindable, Written};
 use crate::context::{Relation, Scope};
 use crate::nesting::check_nesting;
@@ -136,6 +137,11 @@ impl<'a> Planner<'a> {
         for (column, own) in columns.iter_mut().zip(&bound.query.columns) {
             if !query.is_for_client() && own.ty.has_fields() {
                 column.ty = own.ty.clone();
+            }
+        }
+        if query.is_for_client() {
+            for (column, scale) in columns.iter_mut().zip(sum_scales(&plan, self.scope)) {
+                column.sum_scale = scale.filter(|_| column.ty == PgType::Numeric(None));
             }
         }
         Ok(Planned {

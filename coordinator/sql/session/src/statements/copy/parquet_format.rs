@@ -25,7 +25,7 @@ const TURN_WAIT_MAX: Duration = Duration::from_secs(30);
 static READERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(budget::share(READER_BYTES, 2..=256)));
 
 pub fn encoded(columns: &[OutputColumn], rows: RowStream) -> Result<CopyStream> {
-    let columns = columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect();
+    let columns = columns.iter().map(|column| (column.name.clone(), column.columnar_type())).collect();
     let writer = ParquetWriter::new(columns, |array, ty, context| outgoing(array, ty, context, Forms::Exact))?;
     let blocks = stream::try_unfold(Some((rows, writer)), |state| async move {
         let Some((mut rows, mut writer)) = state else { return Ok::<_, Error>(None) };
