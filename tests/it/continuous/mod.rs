@@ -8,6 +8,7 @@ mod laws;
 mod model;
 mod offsets;
 mod row_security;
+mod unchanged;
 
 mod upgraded;
 

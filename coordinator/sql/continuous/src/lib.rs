@@ -6,7 +6,7 @@
 //!
 //! | Statement | File |
 //! |---|---|
-//! | A refresh, by hand or by a policy | `refresh`, with `series_refresh` for spans in which few series have changed |
+//! | A refresh, by hand or by a policy | `refresh`, with `series_refresh` where few series have changed, and `comparison` where none may have |
 //! | `drop_chunks` and retention | `retention` |
 //! | `DELETE` and `TRUNCATE` of the hypertable | `removal` |
 //! | `DELETE` and `TRUNCATE` of the aggregate | [`erase`] |
@@ -22,6 +22,7 @@
 //! - Writers wait only while chunks are dropped, or if they delete rows whose buckets become history.
 
 mod calls;
+mod comparison;
 pub mod dump;
 pub mod erase;
 pub mod finished;

@@ -87,7 +87,10 @@ impl Partials {
         // A closed span is stale only as a reminder that the finished row of its bucket is out of date.
         let closed = aggregate.closed_spans().without(&aggregate.coverage.stale);
         let stale = dirty.intersection(&aggregate.coverage.computed()).without(&closed);
-        let coverage = Coverage { refreshed: snapshot.seq(), stale, former_rule, ..aggregate.coverage.clone() };
+        let doubtful =
+            if aggregate.keeps_refresh_point() { aggregate.coverage.doubtful.clone() } else { TimeRanges::default() };
+        let coverage =
+            Coverage { refreshed: snapshot.seq(), stale, doubtful, former_rule, ..aggregate.coverage.clone() };
         Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage, changed, own })
     }
 
@@ -323,6 +326,7 @@ impl Partials {
         let (split, computed) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.computed());
         let [stale, archived, split] =
             [&self.coverage.stale, &self.coverage.archived, &split].map(|spans| spans.intersection(&computed));
+        self.coverage.doubtful = self.coverage.doubtful.intersection(&stale);
         session
             .change(CatalogChange::SetCoverage {
                 view,

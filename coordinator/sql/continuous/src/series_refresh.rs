@@ -5,7 +5,7 @@
 
 use crate::{Host, Partials};
 use catalog::CatalogState;
-use definitions::continuous::{ContinuousDef, RANGES_MAX, range_of};
+use definitions::continuous::{ContinuousDef, Coverage, RANGES_MAX, range_at, range_of};
 use definitions::{ChunkDef, TableDef};
 use futures::future::join_all;
 use gateway::Cluster;
@@ -88,31 +88,47 @@ impl Partials {
     }
 
     /// The leader knows changes only by cell, and after a failover by chunk, which would give neighbouring buckets today's values.
-    /// The nodes know better, so the spans in which they find no change cease to be stale.
+    /// The nodes know better, so the spans in which they find no change cease to be stale. Where they cannot tell, the partials decide.
     pub(crate) async fn narrow_stale(&mut self, session: &mut dyn Host, catalog: &CatalogState) -> Result<()> {
-        let (aggregate, coverage) = (&*self.aggregate, &self.coverage);
         let cluster = Arc::clone(session.cluster());
-        let Some(spans) = changed_spans(&cluster, catalog, aggregate, &self.changed).await? else { return Ok(()) };
-        let doubtful = spans.union(&aggregate.coverage.stale).union(&self.own);
-        let stale = coverage.stale.intersection(&doubtful.union(&coverage.former_rule).coarsened(RANGES_MAX));
-        self.coverage.stale = stale;
+        let Some(spans) = changed_spans(&cluster, catalog, &self.aggregate, &self.changed).await? else {
+            return Ok(());
+        };
+        let certain = spans.certain.union(&self.own).union(&self.coverage.former_rule);
+        let doubtful = spans.doubtful.intersection(&self.coverage.stale).without(&certain);
+        let changed = certain.union(&self.changed_among(session, &doubtful).await?);
+        self.coverage.stale = self.coverage.stale.intersection(&changed.coarsened(RANGES_MAX));
+        self.coverage.doubtful = TimeRanges::default();
         Ok(())
     }
 }
 
-/// The spans in which the nodes find a change of these chunks since the refresh point. `None` if the aggregate keeps no such point.
+/// The spans whose finished rows are out of date, and those of which that is not known.
+pub(crate) struct ChangedSpans {
+    pub certain: TimeRanges,
+    pub doubtful: TimeRanges,
+}
+
+/// The stale spans, and those in which the nodes find a change of these chunks since the refresh point. `None` if the aggregate keeps
+/// no such point.
 pub(crate) async fn changed_spans(
     cluster: &Cluster,
     catalog: &CatalogState,
     aggregate: &ContinuousDef,
     chunks: &[Arc<ChunkDef>],
-) -> Result<Option<TimeRanges>> {
+) -> Result<Option<ChangedSpans>> {
     let table = catalog.table_by_id(aggregate.hypertable).filter(|_| aggregate.keeps_refresh_point());
-    let Some((table, time)) = table.and_then(|table| Some((table, table.stored_time()?))) else { return Ok(None) };
-    let changes = Changes::ask(cluster, aggregate, table, chunks, (time, ScalarKind::Int)).await?;
+    let Some(table) = table else { return Ok(None) };
+    let changes = match table.stored_time() {
+        Some(time) => Changes::ask(cluster, aggregate, table, chunks, (time, ScalarKind::Int)).await?,
+        None => Changes { unknown: vec![TimeRange::ALL], ..Changes::default() },
+    };
     let times: TimeRanges =
-        changes.known.iter().map(|(time, _)| *time).chain(changes.unknown.iter().copied()).collect();
-    Ok(Some(aggregate.spans_of(&times)))
+        changes.known.iter().flat_map(|(_, times)| times).filter_map(|time| range_at(table, time)).collect();
+    let Coverage { stale, doubtful, .. } = &aggregate.coverage;
+    let certain = aggregate.spans_of(&times.coarsened(8 * RANGES_MAX)).union(&stale.without(doubtful));
+    let doubtful = aggregate.spans_of(&changes.unknown.into_iter().collect()).union(doubtful).without(&certain);
+    Ok(Some(ChangedSpans { certain, doubtful }))
 }
 
 impl Changes {

@@ -121,7 +121,8 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     }
     for table in &tables {
         if let Some(spans) = catalog.aggregate_in(table.id).and_then(|aggregate| reader.stale.of(aggregate.view)) {
-            target.send(&format!("RESTORE STALE OF {}", table.id), serde_json::to_vec(spans)?.into()).await?;
+            let json = if catalog.keeps_history() { serde_json::to_vec(&spans) } else { serde_json::to_vec(&spans.0) };
+            target.send(&format!("RESTORE STALE OF {}", table.id), json?.into()).await?;
         }
     }
     let (rows, skipped) = (reader.rows_count, reader.skipped_count);

@@ -4,7 +4,7 @@
 //! commits. The next refresh gives today's values to every span that is named here, so none is named without need.
 
 use super::moment::Moment;
-use definitions::continuous::{RANGES_MAX, range_of};
+use definitions::continuous::{RANGES_MAX, range_at, range_of};
 use definitions::{ChunkDef, TableDef};
 use proto::statistics::{ChangesRequest, ScalarKind};
 use proto::{ReplicaId, TableId, TimeRanges};
@@ -13,16 +13,23 @@ use storage::Store;
 
 /// By the views of the aggregates.
 #[derive(Default)]
-pub struct StaleSpans(BTreeMap<TableId, TimeRanges>);
+pub struct StaleSpans {
+    changed: BTreeMap<TableId, TimeRanges>,
+    /// Where the backup cannot tell whether rows have changed.
+    unknown: BTreeMap<TableId, TimeRanges>,
+}
 
 impl StaleSpans {
-    pub fn of(&self, view: TableId) -> Option<&TimeRanges> {
-        self.0.get(&view).filter(|spans| !spans.is_empty())
+    /// The stale spans, and those among them that are `Coverage::doubtful`.
+    pub fn of(&self, view: TableId) -> Option<(TimeRanges, TimeRanges)> {
+        let [changed, unknown] = [&self.changed, &self.unknown].map(|all| all.get(&view).cloned().unwrap_or_default());
+        let stale = changed.union(&unknown);
+        (!stale.is_empty()).then(|| (stale, unknown.without(&changed)))
     }
 
     pub fn add_left_out(&mut self, moment: &Moment, chunk: &ChunkDef) {
         for (view, spans) in moment.catalog.finished_spans(chunk.table, &TimeRanges::from(chunk.time)) {
-            self.add(view, &spans);
+            add(&mut self.changed, view, &spans);
         }
     }
 
@@ -37,21 +44,26 @@ impl StaleSpans {
     ) -> anyhow::Result<()> {
         for aggregate in moment.catalog.aggregates_over(table.id) {
             let Some(dirty) = moment.dirty.get(&aggregate.view) else { continue };
-            let mut spans = aggregate.spans_of(&TimeRanges::from(chunk.time)).intersection(dirty);
-            if let Some(time) = table.stored_time().filter(|_| !spans.is_empty()) {
-                let after = aggregate.coverage.refreshed;
-                let request = ChangesRequest { chunk: id, series: (time, ScalarKind::Int), after };
-                let cells = store.changed_series_until(&request, moment.snapshot)?;
-                let times: TimeRanges = cells.iter().map(|cell| range_of(table, chunk, cell.time)).collect();
-                spans = spans.intersection(&aggregate.spans_of(&times));
-            }
-            self.add(aggregate.view, &spans);
+            let spans = aggregate.spans_of(&TimeRanges::from(chunk.time)).intersection(dirty);
+            let Some(time) = table.stored_time().filter(|_| !spans.is_empty()) else {
+                add(&mut self.unknown, aggregate.view, &spans);
+                continue;
+            };
+            let request =
+                ChangesRequest { chunk: id, series: (time, ScalarKind::Int), after: aggregate.coverage.refreshed };
+            let cells = store.changed_series_until(&request, moment.snapshot)?;
+            let changed =
+                cells.iter().flat_map(|cell| cell.series.iter().flatten()).filter_map(|time| range_at(table, time));
+            let unknown =
+                cells.iter().filter(|cell| cell.series.is_none()).map(|cell| range_of(table, chunk, cell.time));
+            add(&mut self.changed, aggregate.view, &spans.intersection(&aggregate.spans_of(&changed.collect())));
+            add(&mut self.unknown, aggregate.view, &spans.intersection(&aggregate.spans_of(&unknown.collect())));
         }
         Ok(())
     }
+}
 
-    fn add(&mut self, view: TableId, spans: &TimeRanges) {
-        let known = self.0.entry(view).or_default();
-        *known = known.union(spans).coarsened(RANGES_MAX);
-    }
+fn add(all: &mut BTreeMap<TableId, TimeRanges>, view: TableId, spans: &TimeRanges) {
+    let known = all.entry(view).or_default();
+    *known = known.union(spans).coarsened(RANGES_MAX);
 }

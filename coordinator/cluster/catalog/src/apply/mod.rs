@@ -146,7 +146,8 @@ impl CatalogState {
             C::AddRestored(restored) => self.add_restored(restored),
             C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
             C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),
-            C::RenewRefreshPoint { view, stale } => {
+            C::RenewRefreshPoint { view, stale, doubtful } => {
+                self.note_doubtful(*view, doubtful);
                 self.renew_refresh_points(vec![*view], stale);
                 Ok(())
             }

@@ -381,6 +381,9 @@ pub enum CatalogChange {
     RenewRefreshPoint {
         view: TableId,
         stale: proto::TimeRanges,
+        /// Those among them that are `Coverage::doubtful`.
+        #[serde(default, skip_serializing_if = "proto::TimeRanges::is_empty")]
+        doubtful: proto::TimeRanges,
     },
     SetIntegerNow {
         table: TableId,

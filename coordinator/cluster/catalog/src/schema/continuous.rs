@@ -201,9 +201,22 @@ impl CatalogState {
 
     /// Rows of the chunk may have come or gone without a commit that tells of it.
     pub(crate) fn follow_lost_rows(&mut self, chunk: &ChunkDef) {
-        let spans = self.finished_spans(chunk.table, &chunk.time.into());
-        self.edit_coverages(spans.keys().copied(), |aggregate| Coverage {
-            stale: aggregate.coverage.stale.union(&spans[&aggregate.view]),
+        let (spans, has_doubts) = (self.finished_spans(chunk.table, &chunk.time.into()), self.keeps_history());
+        self.edit_coverages(spans.keys().copied(), |aggregate| {
+            let (coverage, spans) = (&aggregate.coverage, &spans[&aggregate.view]);
+            // If the aggregate's own chunk is affected, its partials say nothing about its finished rows.
+            let doubtful = match has_doubts && aggregate.partials != chunk.table {
+                true => coverage.doubtful.union(&spans.without(&coverage.stale)),
+                false => coverage.doubtful.without(spans),
+            };
+            Coverage { stale: coverage.stale.union(spans), doubtful, ..coverage.clone() }
+        });
+    }
+
+    /// Comes before these spans are made stale. Those that are stale already may be so for a better reason.
+    pub(crate) fn note_doubtful(&mut self, view: TableId, spans: &TimeRanges) {
+        self.edit_coverages((!spans.is_empty()).then_some(view), |aggregate| Coverage {
+            doubtful: aggregate.coverage.doubtful.union(&spans.without(&aggregate.coverage.stale)),
             ..aggregate.coverage.clone()
         });
     }

@@ -127,15 +127,19 @@ impl Transaction {
         id.and_then(|id| self.view.table_by_id(id)).cloned().ok_or_else(|| errors::changed_meanwhile("the table"))
     }
 
-    /// Makes spans stale in the aggregate whose table of partials has this id in the backup. They are `TimeRanges` in JSON.
+    /// Makes spans stale in the aggregate whose table of partials has this id in the backup. They are `TimeRanges` in JSON, or a pair
+    /// of them whose second has the doubtful ones.
     ///
     /// # Errors
     /// 22023 for other bytes.
     pub fn note_stale(&mut self, former: TableId, spans: &[u8]) -> Result<()> {
-        let stale: TimeRanges = serde_json::from_slice(spans).map_err(unreadable)?;
+        let alone = |_| serde_json::from_slice(spans).map(|stale| (stale, TimeRanges::default()));
+        let (stale, doubtful) =
+            serde_json::from_slice::<(TimeRanges, TimeRanges)>(spans).or_else(alone).map_err(unreadable)?;
+        let doubtful = if self.view.keeps_history() { doubtful } else { TimeRanges::default() };
         let aggregate = self.view.aggregate_in(self.restored_table(former)?.id);
         let view = aggregate.ok_or_else(|| errors::changed_meanwhile("the continuous aggregate"))?.view;
-        self.change(CatalogChange::RenewRefreshPoint { view, stale })
+        self.change(CatalogChange::RenewRefreshPoint { view, stale, doubtful })
     }
 
     /// Writes rows of the table that has this id in the backup, with all its columns as they are stored.

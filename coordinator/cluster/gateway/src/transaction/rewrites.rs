@@ -121,7 +121,7 @@ impl Transaction {
             let own =
                 if is_changed { self.change_view().own_times(&self.view, aggregate) } else { TimeRanges::default() };
             let stale = aggregate.spans_of(&own).coarsened(RANGES_MAX);
-            self.change(CatalogChange::RenewRefreshPoint { view, stale })?;
+            self.change(CatalogChange::RenewRefreshPoint { view, stale, doubtful: TimeRanges::default() })?;
         }
         if rewritten.is_empty() && !self.changes.iter().any(CatalogChange::may_alter_published) {
             return Ok(());

@@ -69,6 +69,9 @@ pub async fn load(session: &mut dyn Host, view: TableId, dump: &TableDef) -> Res
     session.transaction().lock().await.flush().await?;
 
     partials.coverage.stale = state.coverage.stale;
+    if catalog.keeps_history() {
+        partials.coverage.doubtful = state.coverage.doubtful;
+    }
     let clean = partials.coverage.computed().without(&partials.coverage.stale);
     partials.recompute(session, &clean, &TimeRanges::default()).await?;
     // The rows of the hypertable are no change, even if this transaction has loaded them.
@@ -101,7 +104,7 @@ async fn read_state(session: &mut dyn Host, dump: &TableDef) -> Result<Option<St
 
 /// The aggregate in the form that the dumped one had, which also depends on what had happened to it. `None` if it cannot have that.
 fn redefined(former: &ContinuousDef, view: &ViewDef, layout: &Layout, state: &State) -> Option<ContinuousDef> {
-    let Coverage { stale, archived, split, history, dropped, imported, .. } = &state.coverage;
+    let Coverage { stale, doubtful, archived, split, history, dropped, imported, .. } = &state.coverage;
     let is_ordered = |ranges: &TimeRanges| {
         ranges.iter().filter_map(|range| TimeRange::new(range.start(), range.end())).collect::<TimeRanges>() == *ranges
     };
@@ -112,10 +115,11 @@ fn redefined(former: &ContinuousDef, view: &ViewDef, layout: &Layout, state: &St
     };
     let bucket_columns = state.finished.and_then(|finished| finished.bucket_column).into_iter();
     let shows_bucket = bucket_columns.chain([imported.bucket_column]).all(|column| column < view.columns.len());
-    let is_valid = [stale, archived, split, history, dropped, &imported.buckets].into_iter().all(is_ordered);
+    let is_valid = [stale, doubtful, archived, split, history, dropped, &imported.buckets].into_iter().all(is_ordered);
     let coverage = Coverage {
         version: former.coverage.version + 1,
         refreshed: CommitSeq::ZERO,
+        doubtful: TimeRanges::default(),
         former_rule: TimeRanges::default(),
         ..state.coverage.clone()
     };

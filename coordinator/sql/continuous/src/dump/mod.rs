@@ -48,18 +48,21 @@ pub async fn state(
     aggregate: &ContinuousDef,
     mut dirty: TimeRanges,
 ) -> Result<String> {
+    let mut doubtful = TimeRanges::default();
     if aggregate.keeps_refresh_point() {
         let changed = cluster.changed(catalog, aggregate).await;
         let chunks = catalog.chunks(aggregate.hypertable).only(changed.keys());
         let chunks: Vec<Arc<ChunkDef>> = chunks.into_iter().map(|chunk| replicas.of(chunk)).collect();
         if let Some(spans) = changed_spans(cluster, catalog, aggregate, &chunks).await? {
-            dirty = dirty.intersection(&spans.union(&aggregate.coverage.stale));
+            dirty = dirty.intersection(&spans.certain.union(&spans.doubtful));
+            doubtful = dirty.intersection(&spans.doubtful);
         }
     }
     let coverage = Coverage {
         version: 0,
         refreshed: CommitSeq::ZERO,
         stale: dirty.intersection(&aggregate.coverage.computed()),
+        doubtful,
         former_rule: TimeRanges::default(),
         ..aggregate.coverage.clone()
     };

@@ -27,7 +27,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
 use arrow::temporal_conversions::timestamp_us_to_datetime;
 use parking_lot::Mutex;
-use proto::{ColumnId, CommitSeq, Error, Result, TableId, TimeRange, TimeRanges};
+use proto::{ColumnId, CommitSeq, Error, Result, Scalar, TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::sync::Arc;
@@ -121,6 +121,9 @@ pub struct Coverage {
     /// The refresh point: outside of `stale`, the partials are those of this snapshot.
     pub refreshed: CommitSeq,
     pub stale: TimeRanges,
+    /// The stale spans whose rows may not have changed at all. Their finished rows stay if the rows give the stored partials.
+    #[serde(default, skip_serializing_if = "TimeRanges::is_empty")]
+    pub doubtful: TimeRanges,
     /// Where live partials may have been computed under TimescaleDB 2.13's rule for buckets in a zone: everywhere in a catalog
     /// that lacks the field. `Layout::outdated` says where that matters, and the first refresh narrows the field down to that.
     #[serde(default = "TimeRanges::all")]
@@ -346,10 +349,21 @@ pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
 
 /// The part of a chunk's range between two values of the time column as a node stores them. Both are included.
 pub fn range_of(table: &TableDef, chunk: &ChunkDef, (least, greatest): (i64, i64)) -> TimeRange {
-    let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == DataType::Date32);
-    let unit = if has_dates { US_PER_DAY } else { 1 };
+    let unit = stored_unit(table);
     let within = |time: i64| time.saturating_mul(unit).clamp(chunk.time.start(), chunk.time.end() - 1);
     TimeRange::new(within(least), within(greatest) + 1).unwrap_or(chunk.time)
+}
+
+/// The time of a value of the time column, as a node stores it.
+pub fn range_at(table: &TableDef, value: &Scalar) -> Option<TimeRange> {
+    let Scalar::Int(stored) = value else { return None };
+    let time = stored.saturating_mul(stored_unit(table)).min(i64::MAX - 1);
+    TimeRange::new(time, time + 1)
+}
+
+fn stored_unit(table: &TableDef) -> i64 {
+    let has_dates = table.time_column().is_some_and(|(_, time)| time.ty.arrow() == DataType::Date32);
+    if has_dates { US_PER_DAY } else { 1 }
 }
 
 fn time_of_uuid(uuid: &str) -> Result<i64> {
