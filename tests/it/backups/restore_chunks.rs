@@ -108,7 +108,8 @@ async fn a_backup_fills_the_gaps_and_undoes_no_later_change() {
     session.run("TRUNCATE t").await;
     assert!(run(&cluster, &[], &command).unwrap_err().contains("cannot tell whether the subscribers"));
     run(&cluster, &[], &[&command[..], &["--publish", "true", "--newer-than", "100"][..]].concat()).unwrap();
-    assert_eq!(session.lines("SELECT bucket, count FROM totals").await, ["100|10"]);
+    // The first bucket has outlived its rows.
+    assert_eq!(session.lines("SELECT bucket, count FROM totals ORDER BY 1").await, ["0|49", "100|10"]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -56,7 +56,7 @@ async fn imported_buckets_stay_and_answer_no_query_of_the_hypertable() {
     session.run("INSERT INTO twin VALUES ('2024-04-03', 1, 7)").await;
     check(&session).await;
     session.run(&format!("CALL refresh_continuous_aggregate('daily', NULL, NULL, true); {REFRESH}")).await;
-    assert!(session.take_notices().iter().any(|notice| notice.message().ends_with("are not refreshed")));
+    assert!(session.take_notices().iter().any(|notice| notice.message().contains("is not refreshed")));
     check(&session).await;
     assert!(explained(&session, "SELECT count(*) FROM raw").await.contains("(partials"));
     assert_eq!(session.value("SELECT count(*) FROM raw").await, "87");
