@@ -6,6 +6,7 @@
 //! Knobs (environment)
 //! - `SERIATIM_SEED`: replays the random choices a failing test printed. `SERIATIM_ROUNDS=n`: `histories`, `differential` and
 //!   `continuous` make n runs.
+//! - `SERIATIM_CHECK_EVERY=n`: `continuous::model` compares only after every n-th step.
 //! - `SERIATIM_REFERENCE`: the connection string of a PostgreSQL 15 server. The tests of plain PostgreSQL behaviour then
 //!   run there instead, which is how the tests themselves are checked. `SERIATIM_RECORD=1` besides writes what that
 //!   server answered into `tests/slt` and `tests/interleavings`.

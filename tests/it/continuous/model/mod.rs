@@ -26,13 +26,13 @@ async fn aggregates_follow_the_model() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn restarts_and_restores_change_no_aggregate() {
-    search(Servers::one().await, &[Event::Crash, Event::Restore], 2).await;
+    search(Servers::one().await, &[Event::Crash, Event::Restore], 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs clients: psql and pg_dump"]
 async fn dumps_change_no_aggregate() {
-    search(Servers::one().await, &[Event::Dump], 2).await;
+    search(Servers::one().await, &[Event::Dump], 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

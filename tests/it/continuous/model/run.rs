@@ -59,6 +59,7 @@ impl Run<'_> {
         let mut at_begin: Option<Model> = None;
         // Wrong rows are the worse fault, so the history goes on after a missing notice.
         let mut outcome = Ok(());
+        let check_every = dice::number("SERIATIM_CHECK_EVERY").unwrap_or(1) as usize;
         for step in &history.steps {
             self.steps_count += 1;
             if !has_meaning(step, &model, at_begin.is_some()) {
@@ -91,16 +92,20 @@ impl Run<'_> {
                 _ => {}
             }
             self.tally.steps += 1;
-            self.check(step, &model).await?;
+            let is_due = self.steps_count.is_multiple_of(check_every) || self.steps_count == history.steps.len();
+            if is_due {
+                self.check(step, &model, check_every > 1).await?;
+            }
         }
         outcome
     }
 
-    async fn check(&mut self, step: &Step, model: &Model) -> Result<(), Failure> {
-        let views = match step {
+    async fn check(&mut self, step: &Step, model: &Model, has_skipped: bool) -> Result<(), Failure> {
+        let views: Vec<usize> = match step {
+            _ if has_skipped => model.aggregates.keys().copied().collect(),
             Step::Begin | Step::On(_, Action::Schedule(_)) => return Ok(()),
             // It cannot change the aggregates that were created before this one.
-            Step::On(view, _) => model.aggregates.range(*view..).map(|(view, _)| *view).collect::<Vec<_>>(),
+            Step::On(view, _) => model.aggregates.range(*view..).map(|(view, _)| *view).collect(),
             _ => model.aggregates.keys().copied().collect(),
         };
         for view in views {
