@@ -60,7 +60,8 @@ async fn imported_buckets_stay_and_answer_no_query_of_the_hypertable() {
     check(&session).await;
     assert!(explained(&session, "SELECT count(*) FROM raw").await.contains("(partials"));
     assert_eq!(session.value("SELECT count(*) FROM raw").await, "87");
-    assert_eq!(session.code("ALTER TABLE raw ADD COLUMN w integer; ALTER TABLE raw ALTER w TYPE text").await, "0A000");
+    session.run("ALTER TABLE raw ADD COLUMN w integer; ALTER TABLE raw ALTER w TYPE text").await;
+    check(&session).await;
 
     session.run("SELECT drop_chunks('raw', older_than => timestamptz '2024-04-05')").await;
     session.run("ALTER MATERIALIZED VIEW daily SET (timescaledb.materialized_only, timescaledb.compress)").await;
