@@ -27,6 +27,8 @@ pub struct Aggregate {
     former_rows: Vec<Row>,
     /// What its refreshes have computed, unless it is live.
     pub stored: Vec<Row>,
+    /// The last bucket that a refresh has stored, even if a `DELETE` has emptied it since. A query computes only later ones.
+    watermark: Option<Hour>,
     /// The starts of the buckets whose rows have not changed since their refresh.
     unchanged: BTreeSet<Hour>,
     /// Its own retention has removed the buckets before this time.
@@ -50,7 +52,16 @@ impl Aggregate {
     fn new(definition: Definition, policies: Vec<Window>) -> Aggregate {
         let (history, unchanged) = (BTreeMap::new(), BTreeSet::new());
         let (former_rows, stored) = (Vec::new(), Vec::new());
-        Aggregate { definition, policies, history, former_rows, stored, unchanged, kept_from: Hour::MIN }
+        Aggregate {
+            definition,
+            policies,
+            history,
+            former_rows,
+            stored,
+            watermark: None,
+            unchanged,
+            kept_from: Hour::MIN,
+        }
     }
 
     fn counts(&self, hour: Hour) -> bool {
@@ -287,8 +298,10 @@ impl Model {
             {
                 aggregate.stored.retain(|row| row.hour != bucket.start);
                 aggregate.stored.extend(computed.iter().filter(|row| row.hour == bucket.start));
+                aggregate.watermark.take_if(|last| *last == bucket.start);
             }
         }
+        aggregate.watermark = aggregate.watermark.max(aggregate.stored.iter().map(|row| row.hour).max());
     }
 
     fn read(&self, view: usize, reader: Reader) -> Vec<Row> {
@@ -298,7 +311,7 @@ impl Model {
             return self.compute(view, reader);
         }
         if reader == Reader::Query && !definition.materialized_only {
-            let last = rows.iter().map(|row| row.hour).max();
+            let last = aggregate.watermark;
             let is_new =
                 |row: &Row| Some(row.hour) > last && !aggregate.is_history(&definition.bucket.around(row.hour));
             rows.extend(self.compute(view, reader).into_iter().filter(is_new));
