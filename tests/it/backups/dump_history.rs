@@ -77,7 +77,12 @@ async fn a_load_that_stops_shows_no_totals_and_one_without_rows_has_no_history()
     let copy = connect(&cluster.config("copy")).await.unwrap();
     assert_eq!(copy.code("SELECT * FROM weekly").await, "55000");
 
-    script(&cluster, "copy", &program(&cluster, "pg_dump", &["--schema-only", "--clean", "original"]).await).await;
+    script(
+        &cluster,
+        "copy",
+        &program(&cluster, "pg_dump", &["--schema-only", "--clean", "--if-exists", "original"]).await,
+    )
+    .await;
     assert_eq!(totals(&cluster, "copy").await, "|||||");
     copy.run("INSERT INTO usage VALUES ('2024-01-02Z', 1, 7)").await;
     assert_eq!(copy.value("SELECT total FROM weekly").await, "7");
