@@ -154,4 +154,8 @@ async fn only_pg_dump_sees_stored_rows_and_only_for_a_role_that_may_read_them() 
         session.run(&format!("RESET ROLE; GRANT SELECT ON {grant} TO reader; SET ROLE reader")).await;
     }
     assert_eq!(session.value(read).await, "1");
+    // This is how it reads rows with --inserts, and how it matches the patterns of -t and -T.
+    assert_eq!(session.value("SELECT count(*) FROM ONLY public.usage").await, "1");
+    session.run("BEGIN READ ONLY; RESET search_path").await;
+    assert_eq!(session.value(listed).await, "1");
 }

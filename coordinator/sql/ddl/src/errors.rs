@@ -56,7 +56,7 @@ pub fn not_changeable(name: &Name) -> Error {
         true => no_privilege(format!("permission denied: \"{}\" is a system catalog", name.1)),
         false if pgcatalog::dump::is_only_in_dumps(&name.1) => no_relation(name)
             .detail("A dump with --data-only cannot carry the history of a continuous aggregate.")
-            .hint("Dump the schema too, or leave the history out with -T '*_seriatim_dump'."),
+            .hint("Dump the schema too, or leave the history out with -T '*.*_seriatim_dump'."),
         false => no_relation(name),
     }
 }

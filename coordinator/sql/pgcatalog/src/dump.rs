@@ -25,9 +25,11 @@ const ROWS_TRIGGER: &str = "seriatim_dump_rows";
 const JOBS_TRIGGER: &str = "seriatim_dump_jobs";
 const NAME_BYTES_MAX: usize = 63;
 
-/// Every version of `pg_dump` makes these two settings first. Its `application_name` would not tell, because users can change that.
+/// Every version of `pg_dump` turns `synchronize_seqscans` off and empties the search path. It needs the path again to match the
+/// patterns of its options, and is in a read-only transaction by then. Its `application_name` would not tell, because users can change that.
 pub fn is_dumping(catalog: &dyn SystemCatalog) -> bool {
-    catalog.setting("synchronize_seqscans").as_deref() == Some("off") && catalog.search_path().is_empty()
+    let is = |name: &str, value: &str| catalog.setting(name).as_deref() == Some(value);
+    is("synchronize_seqscans", "off") && (is("transaction_read_only", "on") || catalog.search_path().is_empty())
 }
 
 /// The name of an aggregate's dump table, which is in the same schema.

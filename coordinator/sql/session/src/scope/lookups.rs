@@ -174,8 +174,9 @@ impl binder::Catalog for StatementRelations {
 
     fn has_own_rows(&self, name: &RelationName) -> bool {
         let Some(Relation::Table(table)) = self.find(name) else { return true };
-        // To a subscriber a hypertable is one table, which it may copy with ONLY.
-        !table.is_partitioned() && (table.hypertable.is_none() || self.host.system.is_replication)
+        // To a subscriber and to `pg_dump --inserts` a hypertable is one table, which they copy with ONLY.
+        let is_copied = || self.host.system.is_replication || pgcatalog::dump::is_dumping(&*self.host.system);
+        !table.is_partitioned() && (table.hypertable.is_none() || is_copied())
     }
 
     fn is_chunk(&self, name: &RelationName) -> bool {
