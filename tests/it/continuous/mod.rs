@@ -9,7 +9,6 @@ mod model;
 mod offsets;
 mod row_security;
 mod unchanged;
-
 mod upgraded;
 
 use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir, until_true};

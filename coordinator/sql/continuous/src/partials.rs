@@ -23,7 +23,7 @@ pub struct Partials {
     pub coverage: Coverage,
     /// The chunks that other transactions have changed since the last refresh.
     pub(crate) changed: Vec<Arc<ChunkDef>>,
-    /// The spans in which this transaction has changed rows.
+    /// The times at which this transaction has changed rows of the hypertable.
     pub(crate) own: TimeRanges,
 }
 
@@ -82,7 +82,7 @@ impl Partials {
         let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
         let mut transaction = transaction.lock().await;
         let changed = if reads_source { transaction.secure_changes(&aggregate).await? } else { Vec::new() };
-        let own = aggregate.spans_of(&transaction.change_view().own_times(&catalog, &aggregate)).coarsened(RANGES_MAX);
+        let own = transaction.change_view().own_times(&catalog, &aggregate);
         let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
         // A closed span is stale only as a reminder that the finished row of its bucket is out of date.
         let closed = aggregate.closed_spans().without(&aggregate.coverage.stale);
@@ -159,6 +159,12 @@ impl Partials {
             spans = spans.union(&self.spans_in(session, Maintenance::Stored(known)).await?);
         }
         Ok(bucket.buckets_around(&spans))
+    }
+
+    /// The spans in which this transaction has changed rows that count.
+    pub(crate) fn own_spans(&self) -> TimeRanges {
+        let ignored = self.aggregate.ignored_times().intersection(&self.coverage.history);
+        self.aggregate.spans_of(&self.own.without(&ignored)).coarsened(RANGES_MAX)
     }
 
     /// The spans that have any history.
@@ -310,7 +316,7 @@ impl Partials {
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
     pub async fn close(mut self, session: &mut dyn Host) -> Result<()> {
         // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.
-        self.coverage.stale = self.coverage.stale.union(&self.own);
+        self.coverage.stale = self.coverage.stale.union(&self.own_spans());
         if Bug::RefreshPointIsNewest.is_on() {
             self.coverage.refreshed = session.cluster().snapshot();
         } else if Bug::RefreshPointWithoutPartials.is_on() {

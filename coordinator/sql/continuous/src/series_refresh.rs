@@ -45,7 +45,7 @@ impl Partials {
         // History has ignored changes before the refresh point too, which matters where this refresh has just ended it.
         let ended = self.aggregate.coverage.history.without(&self.coverage.history);
         let unknown = self.aggregate.bucket.spans_around(&ended).union(&self.closed_spans());
-        let mut left = due.without(&self.own).without(&self.coverage.former_rule).without(&unknown);
+        let mut left = due.without(&self.own_spans()).without(&self.coverage.former_rule).without(&unknown);
         if !Bug::StaleSpansBySeries.is_on() {
             left = left.without(&self.aggregate.coverage.stale);
         }
@@ -94,7 +94,7 @@ impl Partials {
         let Some(spans) = changed_spans(&cluster, catalog, &self.aggregate, &self.changed).await? else {
             return Ok(());
         };
-        let certain = spans.certain.union(&self.own).union(&self.coverage.former_rule);
+        let certain = spans.certain.union(&self.own_spans()).union(&self.coverage.former_rule);
         let doubtful = spans.doubtful.intersection(&self.coverage.stale).without(&certain);
         let changed = certain.union(&self.changed_among(session, &doubtful).await?);
         self.coverage.stale = self.coverage.stale.intersection(&changed.coarsened(RANGES_MAX));
