@@ -32,7 +32,7 @@
 //! | `6f80fe4` | reserved ids, rules, holds, publications, slots; tiered segments and packed removals (node format 6) |
 //! | `0b99137` | dropped chunks, converted columns, grown row types, reminders of paused jobs |
 //! | `7984474` | finished rows, collations, text search, triggers of views, shapes, vectors, late space columns |
-//! | `4d08594` | stored bodies, privileges revoked from owners, closed schemas, purges (coordinator format 23, node format 7) |
+//! | `6c780fc` | stored bodies, privileges revoked from owners, closed schemas, purges, periods of history (coordinator format 23, node format 7) |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- --ignored compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -59,7 +59,7 @@ use tempfile::TempDir;
 const FORMATS: [&str; 22] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
     "828fa8b", "9065d92", "240a223", "dcef10c", "ade5db7", "6e92f1e", "ad2b6ba", "5f96ad8", "6f80fe4", "0b99137",
-    "7984474", "4d08594",
+    "7984474", "6c780fc",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
