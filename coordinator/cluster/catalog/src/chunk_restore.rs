@@ -188,8 +188,11 @@ impl ChunkRestore {
         let (mut changed, mut cleared) = (lost.union(&revived), lost.intersection(&irreplaceable).union(&revived));
         let mut undropped = TimeRanges::default();
         if aggregate.source == self.subject() {
-            // Computing finished rows again would give them today's prices. Only the newest bucket, which may be filling, has to follow.
-            let newest = now.watermark.map_or(i64::MIN, |end| end.saturating_sub(1));
+            // Rows that depend on more than the source would get today's prices. Only the newest bucket, which may be filling, has to follow.
+            let newest = now
+                .watermark
+                .filter(|_| aggregate.bucket_column.is_none())
+                .map_or(i64::MIN, |end| end.saturating_sub(1));
             let staying = bucket.buckets_within(&now.history.intersection(&TimeRanges::between(i64::MIN, newest)));
             undropped = staying.intersection(&bucket.buckets_around(returning)).without(&now.imported.buckets);
             undropped = undropped.without(&bucket.buckets_around(&now.dropped.without(returning)));
