@@ -99,7 +99,7 @@ pub async fn attempt(config: Config, tls: Encrypted) -> anyhow::Result<Client> {
     tokio::spawn(async move {
         while let Some(Ok(message)) = poll_fn(|context| connection.poll_message(context)).await {
             if let AsyncMessage::Notice(notice) = message
-                && let Some(remedy) = notice.hint().filter(|hint| hint.contains("CALL refresh_continuous_aggregate("))
+                && let Some(remedy) = notice.hint().filter(|hint| hint.contains("refresh_continuous_aggregate"))
             {
                 // Users choose the names in it, and a terminal must not take one for a command.
                 let text = format!("note: {}. {remedy}", notice.message()).replace(char::is_control, " ");

@@ -24,11 +24,11 @@ SELECT c.name, format('%I.%I', raw.schema_name, raw.table_name) AS input, root.n
     -- The time zone in which the source's jobs refresh it, if that can matter.
     CASE WHEN calls.follows_zone OR has_offset THEN (SELECT reset_val FROM pg_settings WHERE name = 'TimeZone') END AS zone,
     -- Queries for the current time in the units of the invalidation logs. The second stands in where the first is missing or fails.
-    CASE WHEN NOT is_integer THEN 'SELECT (extract(epoch FROM now()) * 1e6)::bigint' ELSE (
+    CASE WHEN NOT is_integer THEN 'SELECT (extract(epoch FROM pg_catalog.now()) * 1e6)::bigint' ELSE (
         SELECT format('SELECT %I.%I()::bigint', root.integer_now_func_schema, root.integer_now_func)
         FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace JOIN pg_roles r ON r.oid = proowner
         WHERE (nspname, proname, pronargs) = (root.integer_now_func_schema, root.integer_now_func, 0) AND (rolsuper OR rolname = current_user))
-    END AS now, format('SELECT max(%I)::bigint FROM %s', root.column_name, root.name) AS newest,
+    END AS now, format('SELECT pg_catalog.max(%I)::bigint FROM %s', root.column_name, root.name) AS newest,
     -- The rest is for `history.sql`.
     own.id::text AS own_id, raw.id::text AS input_id, a.materialized_only::text AS is_materialized_only,
     (coalesce(to_jsonb(raw) ->> 'replication_factor', '0')::integer > 0)::text AS is_distributed,
