@@ -157,7 +157,7 @@ async fn a_recovery_keeps_the_finished_rows_of_unchanged_buckets() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn a_rewind_outdates_only_the_finished_rows_of_its_chunk() {
+async fn a_rewind_to_the_rows_that_were_refreshed_reprices_nothing() {
     let (mut cluster, session) = replicated(2, &[]).await;
     make_bills(&session).await;
     session.run("UPDATE tariff SET price = 5").await;
@@ -170,5 +170,5 @@ async fn a_rewind_outdates_only_the_finished_rows_of_its_chunk() {
     let restore = "SELECT seriatim.restore_stale_node('dn2', accept_data_loss => true)";
     until_true("the restored node", async || session.code(restore).await.is_empty()).await;
     until_whole(&session).await;
-    check_refreshed_costs(&session, &["20", "40", "150"]).await;
+    check_refreshed_costs(&session, &["20", "40", "60"]).await;
 }
