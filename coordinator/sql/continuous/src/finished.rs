@@ -95,6 +95,15 @@ pub async fn follow_definition(session: &mut dyn Host, view: TableId) -> Result<
     Ok(())
 }
 
+/// Whether the aggregate's rows may depend on more than its source, such as on joined tables or on the user's functions.
+///
+/// # Errors
+/// `40001` if the aggregate is gone.
+pub fn has_prices(catalog: &CatalogState, view: TableId) -> Result<bool> {
+    let calls = Calls::of(catalog, view_of(catalog, view)?)?;
+    Ok(catalog.aggregate(view)?.bucket_column.is_none() || !calls.routines.is_empty())
+}
+
 /// Whether the view reads any relation beside its source.
 pub fn has_join(view: &ViewDef) -> bool {
     view.query.reads().len() > 1
@@ -163,8 +172,7 @@ async fn begin(session: &mut dyn Host, view: TableId) -> Result<()> {
 async fn cease(session: &mut dyn Host, view: TableId) -> Result<()> {
     let (mut partials, catalog) = (Partials::open_coverage(session, view).await?, session.catalog().await);
     let former = Arc::clone(&partials.aggregate);
-    let calls = Calls::of(&catalog, view_of(&catalog, view)?)?;
-    if former.coverage.watermark.is_some() && (former.bucket_column.is_none() || !calls.routines.is_empty()) {
+    if former.coverage.watermark.is_some() && has_prices(&catalog, view)? {
         let name = catalog.shown_name(&partials.table);
         let text = format!("continuous aggregate \"{name}\" no longer keeps the values of each refresh");
         let detail = "The buckets that have raw rows now follow today's joined rows and functions.";

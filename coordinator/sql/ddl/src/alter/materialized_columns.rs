@@ -33,9 +33,11 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
         return alter_table::alter(session, alter).await.map(drop);
     }
     let commits = session.commits().await;
-    // New states would need a refresh of all buckets, which would change their finished rows.
     locked(session, &catalog, found).await?;
-    Box::pin(finished::drop_states(session.host(), found.id())).await?;
+    // New states need a refresh of all buckets, which would give their finished rows today's prices.
+    if finished::has_prices(&*session.catalog().await, found.id())? {
+        Box::pin(finished::drop_states(session.host(), found.id())).await?;
+    }
     let former = Former::of(session, &catalog, found).await?;
     let locked = session.catalog().await;
     let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
