@@ -27,6 +27,8 @@ pub struct Aggregate {
     former_rows: Vec<Row>,
     /// What its refreshes have computed, unless it is live.
     pub stored: Vec<Row>,
+    /// The rows of the buckets that were imported, by their starts.
+    imported: BTreeMap<Hour, Vec<Row>>,
     /// The last bucket that a refresh has stored, even if a `DELETE` has emptied it since. A query computes only later ones.
     watermark: Option<Hour>,
     /// The starts of the buckets whose rows have not changed since their refresh.
@@ -58,6 +60,7 @@ impl Aggregate {
             history,
             former_rows,
             stored,
+            imported: BTreeMap::new(),
             watermark: None,
             unchanged,
             kept_from: Hour::MIN,
@@ -66,6 +69,12 @@ impl Aggregate {
 
     fn counts(&self, hour: Hour) -> bool {
         hour >= self.kept_from && !self.history.contains_key(&hour)
+    }
+
+    /// An import is refused where it would replace the history of dropped chunks.
+    pub fn takes_import(&self, start: Hour) -> bool {
+        let has_dropped = self.history.range(self.definition.bucket.around(start)).any(|(_, it)| *it == Cause::Dropped);
+        start >= self.kept_from && (!has_dropped || self.imported.contains_key(&start))
     }
 
     fn is_history(&self, bucket: &Range<Hour>) -> bool {
@@ -167,7 +176,16 @@ impl Model {
                 let matches = |row: &Row| self.evaluate(definition, &[*row]).iter().any(|it| condition.holds_for(it));
                 aggregate.former_rows.retain(|row| !matches(row));
                 aggregate.stored.retain(|row| !condition.holds_for(row));
+                aggregate.imported.values_mut().for_each(|rows| rows.retain(|row| !condition.holds_for(row)));
                 self.aggregates.insert(view, aggregate);
+            }
+            Action::Import(row) => {
+                let aggregate = self.aggregate(view);
+                let bucket = aggregate.definition.bucket.around(row.hour);
+                aggregate.stored.retain(|stored| stored.hour != row.hour);
+                aggregate.former_rows.retain(|former| !bucket.contains(&former.hour));
+                aggregate.history.extend(bucket.map(|hour| (hour, Cause::Dropped)));
+                aggregate.imported.insert(row.hour, vec![*row]);
             }
             Action::Truncate => {
                 let aggregate = self.aggregate(view);
@@ -184,6 +202,7 @@ impl Model {
                 aggregate.kept_from = kept_from;
                 aggregate.stored.retain(|row| row.hour >= kept_from);
                 aggregate.history.retain(|hour, _| *hour >= kept_from);
+                aggregate.imported.retain(|start, _| *start >= kept_from);
                 aggregate.former_rows.retain(|row| row.hour >= kept_from);
             }
         }
@@ -274,7 +293,9 @@ impl Model {
         let source = self.source(view, Reader::Refresh);
         let aggregate = self.aggregate(view);
         for bucket in aggregate.definition.bucket.all().iter().filter(|bucket| window.covers(bucket)) {
-            if force && (window.start.is_some() || source.iter().any(|row| bucket.contains(&row.hour))) {
+            let has_rows = source.iter().any(|row| bucket.contains(&row.hour));
+            if force && (window.start.is_some() || (has_rows && !aggregate.imported.contains_key(&bucket.start))) {
+                aggregate.imported.remove(&bucket.start);
                 aggregate.end_history(bucket, &[Cause::Deleted, Cause::Dropped]);
                 aggregate.unchanged.remove(&bucket.start);
             } else if chunks.iter().any(|chunk| chunk.start < bucket.end && bucket.start < chunk.end) {
@@ -308,14 +329,14 @@ impl Model {
         let aggregate = &self.aggregates[&view];
         let (definition, mut rows) = (aggregate.definition, aggregate.stored.clone());
         if definition.is_live() {
-            return self.compute(view, reader);
-        }
-        if reader == Reader::Query && !definition.materialized_only {
+            rows = self.compute(view, reader);
+        } else if reader == Reader::Query && !definition.materialized_only {
             let last = aggregate.watermark;
             let is_new =
                 |row: &Row| Some(row.hour) > last && !aggregate.is_history(&definition.bucket.around(row.hour));
             rows.extend(self.compute(view, reader).into_iter().filter(is_new));
         }
+        rows.extend(aggregate.imported.values().flatten());
         rows.sort_unstable();
         rows
     }

@@ -181,6 +181,7 @@ fn has_meaning(step: &Step, model: &Model, is_in_transaction: bool) -> bool {
         Step::Insert(rows) => !rows.is_empty(),
         Step::On(_, Action::Create { definition, .. }) => definition.lower.as_ref().is_none_or(exists),
         Step::On(view, Action::RunPolicies) => exists(view) && !model.aggregates[view].policies.is_empty(),
+        Step::On(view, Action::Import(row)) => exists(view) && model.aggregates[view].takes_import(row.hour),
         Step::On(view, _) => exists(view),
         _ => true,
     }

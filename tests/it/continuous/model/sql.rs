@@ -1,12 +1,12 @@
 //! The statements of a history. They are the same for Seriatim and TimescaleDB, and can be run again on any later day.
 
 use super::buckets::{Bucket, Hour, Window, text};
-use super::steps::{Action, COPIES, Condition, Definition, History, METERS, Step, Total};
+use super::steps::{Action, COPIES, Condition, Definition, History, METERS, Row, Step, Total};
 
 /// Removes all that a history creates.
 pub const CLEANUP: [&str; 3] = [
     "DROP MATERIALIZED VIEW IF EXISTS v2; DROP MATERIALIZED VIEW IF EXISTS v1; DROP MATERIALIZED VIEW IF EXISTS v0",
-    "DROP TABLE IF EXISTS readings",
+    "DROP TABLE IF EXISTS readings, staged",
     "DROP TABLE IF EXISTS meters, tariffs; DROP FUNCTION IF EXISTS rate()",
 ];
 /// Keeps the scheduler from ever starting a job.
@@ -41,7 +41,6 @@ pub fn setup(history: &History) -> Vec<String> {
     statements
 }
 
-/// The last one is the statement that the step is about.
 pub fn statements(step: &Step) -> Vec<String> {
     let statement = match step {
         Step::Insert(rows) => {
@@ -118,6 +117,15 @@ fn of_action(view: &str, action: &Action) -> Vec<String> {
             hidden_table(view),
             on_columns(*condition, "bucket", "key")
         ),
+        Action::Import(row) => {
+            let (start, Row { key, count, total, .. }) = (at(row.hour), row);
+            return vec![
+                format!("CREATE TEMPORARY TABLE staged AS TABLE {view} WITH NO DATA"),
+                format!("INSERT INTO staged VALUES ({start}, {key}, {count}, {total})"),
+                format!("CALL import_buckets('{view}', 'staged', {start}, {start}, replace_if_exists => true)"),
+                "DROP TABLE staged".to_owned(),
+            ];
+        }
         Action::Truncate => format!("TRUNCATE {view}"),
         Action::DropChunks(before) => format!("SELECT drop_chunks('{view}', older_than => {})", at(*before)),
     };

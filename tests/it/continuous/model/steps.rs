@@ -133,6 +133,8 @@ pub enum Action {
     Truncate,
     /// Drops its own chunks before this time.
     DropChunks(Hour),
+    /// Gives the bucket of this row no other row, as an import does for a period whose chunks were dropped.
+    Import(Row),
 }
 
 impl Step {
@@ -143,7 +145,7 @@ impl Step {
                 | Step::Event(_)
                 | Step::Retention(_)
                 | Step::Compress
-                | Step::On(_, Action::Create { .. } | Action::Schedule(_) | Action::RunPolicies)
+                | Step::On(_, Action::Create { .. } | Action::Schedule(_) | Action::RunPolicies | Action::Import(_))
         )
     }
 }
@@ -252,7 +254,11 @@ impl Draw {
             }
             55..59 => Step::Retention(self.hour()),
             59..61 => Step::Compress,
-            61..79 => {
+            61..64 => {
+                let row = self.rows(1)[0];
+                Step::On(view, Action::Import(Row { hour: definition.bucket.around(row.hour).start, ..row }))
+            }
+            64..79 => {
                 // A window without a whole bucket is an error.
                 let window = Some(self.window()).filter(|it| definition.bucket.all().iter().any(|own| it.covers(own)));
                 Step::On(view, Action::Refresh { window: window.unwrap_or_default(), force: dice.percent(30) })

@@ -17,7 +17,7 @@ impl Invalidations {
     /// The steps that take TimescaleDB from `before` to `after`, or none if it is known to differ.
     pub fn translate(&mut self, step: &Step, chunks: &[Range<Hour>], before: &Model, after: &Model) -> Vec<Step> {
         let mut steps = match step {
-            Step::Begin => return Vec::new(),
+            Step::Begin | Step::On(_, Action::Import(_)) => return Vec::new(),
             // Its MERGE does not mark the buckets of deleted rows as changed.
             Step::MergeDelete(condition) => vec![Step::Delete(*condition)],
             // One of its policies also refreshes the bucket that lies between two windows.
