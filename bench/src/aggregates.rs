@@ -17,6 +17,8 @@ const STEPS_PER_DAY: i64 = 288;
 const RUNS: usize = 21;
 /// Days that are copied into each of two tables.
 const COPIES_MAX: i64 = 200;
+/// Days that are deleted from each of two tables, an hour at a time.
+const DELETES_DAYS: i64 = 6;
 
 const HOURLY: &str = "SELECT time_bucket('1 hour', time) AS hour, host, avg(usage), max(usage) FROM cpu";
 const DAILY: &str = "SELECT time_bucket('1 day', time) AS day, host, avg(usage), max(usage) FROM cpu";
@@ -51,7 +53,8 @@ pub async fn run(args: &AggregatesArgs) -> Result<()> {
     refreshes(&client, days).await?;
     copy(&client, "cpu", days * STEPS_PER_DAY, STEPS_PER_DAY / 24).await?;
     queries(&client).await?;
-    copies(&client, days.min(COPIES_MAX)).await
+    copies(&client, days.min(COPIES_MAX)).await?;
+    deletes(&client).await
 }
 
 async fn refreshes(client: &Client, days: i64) -> Result<()> {
@@ -122,6 +125,40 @@ async fn copies(client: &Client, days: i64) -> Result<()> {
     }
     let [without, with] = tables.map(|(_, times_ms)| percentile(&times_ms, 0.5));
     compare("COPY of a day", without, with);
+    Ok(())
+}
+
+/// From two tables in turn, whose aggregates differ by a refresh policy alone. Its start is before all rows, so no history is made.
+async fn deletes(client: &Client) -> Result<()> {
+    const TABLES: [&str; 2] = ["unscheduled", "scheduled"];
+    for table in TABLES {
+        create_table(client, table).await?;
+        for day in 0..DELETES_DAYS {
+            copy(client, table, day * STEPS_PER_DAY, STEPS_PER_DAY).await?;
+        }
+        client.batch_execute(&create_aggregate(&format!("of_{table}"), &HOURLY.replace("cpu", table))).await?;
+    }
+    let policy = "SELECT add_continuous_aggregate_policy('of_scheduled', interval '900 years', NULL, interval '1 hour', \
+                  initial_start => '3000-01-01')";
+    client.batch_execute(policy).await?;
+    for (name, rest) in [("one host's hour", "host = 7"), ("an hour", "true")] {
+        let mut times_ms = [Vec::new(), Vec::new()];
+        for hour in 0..DELETES_DAYS * 24 {
+            let start = format!("timestamptz '2000-01-01' + interval '{hour} hours'");
+            for at in if hour % 2 == 0 { [0, 1] } else { [1, 0] } {
+                let table = TABLES[at];
+                let delete = format!(
+                    "DELETE FROM {table} WHERE time >= {start} AND time < {start} + interval '1 hour' AND {rest}"
+                );
+                times_ms[at].push(median_ms(client, &delete, 1).await?);
+            }
+        }
+        let [without, with] = times_ms.map(|times_ms| percentile(&times_ms, 0.5));
+        println!(
+            "DELETE of {name} under a policy: {with:.2} ms, {:.3} of the {without:.2} ms without one",
+            with / without
+        );
+    }
     Ok(())
 }
 
