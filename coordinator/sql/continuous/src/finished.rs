@@ -2,6 +2,7 @@
 //! how a refresh writes them. The caller has locked [`views_to_lock`], unless a function says otherwise.
 
 use crate::imported::stored;
+use crate::retention::check_states_droppable;
 use crate::{Calls, Host, Partials, put, with_value_columns};
 use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};
@@ -226,12 +227,13 @@ pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet
 /// Leaves only the finished rows, if the aggregate has such.
 ///
 /// # Errors
-/// Of nodes.
+/// Of nodes, and `55000` if the bucket that is filling now needs the partials.
 pub async fn drop_states(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(finished) = catalog.aggregate(view)?.finished.filter(|it| it.count_column.is_some()) else {
         return Ok(());
     };
+    check_states_droppable(session, catalog.aggregate(view)?).await?;
     let mut partials = Partials::open_coverage(session, view).await?;
     // The refresh point stays, so that the next refresh can still ask the nodes what has changed.
     partials.coverage = partials.aggregate.coverage.clone();

@@ -43,5 +43,5 @@ pub use partials::Partials;
 pub use policies::window_of;
 pub use refresh::{Cause, Refresh};
 pub use removal::{Removal, truncate_source, uncounted_notices};
-pub use retention::{Dropping, lock_of_drop};
+pub use retention::{Dropping, droppable, lock_of_drop};
 pub use value_columns::{with_imported_columns, with_value_columns};

@@ -54,7 +54,7 @@ fn offsets(catalog: &CatalogState, aggregate: &ContinuousDef) -> Vec<Offsets> {
     policies.collect()
 }
 
-async fn now(session: &mut dyn Host, aggregate: &ContinuousDef) -> Result<i64> {
+pub(crate) async fn now(session: &mut dyn Host, aggregate: &ContinuousDef) -> Result<i64> {
     let catalog = session.catalog().await;
     session.now_of(catalog.partials_of(aggregate)).await
 }

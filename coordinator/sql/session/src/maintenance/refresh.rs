@@ -66,7 +66,7 @@ impl Session {
     /// Drops chunks of a hypertable, or the oldest ones of an aggregate's partials. A job never gives up a chunk that is lost.
     ///
     /// # Errors
-    /// As a refresh.
+    /// As a refresh, and as [`continuous::droppable`].
     pub async fn drop_chunks(
         &mut self,
         table: TableId,
@@ -75,6 +75,7 @@ impl Session {
         is_job: bool,
     ) -> Result<()> {
         let refreshes = self.txn.variables.is_on(REFRESH_BEFORE_DROP);
+        let chunks = &Box::pin(continuous::droppable(self, table, chunks, is_job)).await?;
         let dropping =
             Dropping { table, chunks, refreshes, gives_up_lost: !is_job && self.nesting.procedures_depth == 0 };
         match Box::pin(dropping.run(self, commits)).await {
