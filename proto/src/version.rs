@@ -12,8 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Version 25 is that of release 0.5.0.
 pub const WIRE: Window = Window { previous: 25, current: 26 };
-/// From this version on, a node need not sync a decided commit, and a commit can take the lock of its table.
-pub const SHORT_COMMITS_VERSION: u32 = 25;
 
 static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);

@@ -86,7 +86,7 @@ async fn restore(session: &Session, cluster: &Arc<Cluster>, source: &Source, pid
     let (world, restorer) = (&session.world, cluster.restorer(pid));
     cluster.sync().await?;
     cluster.begin_restore(CatalogBackup::decode(&source.moment.encode())?, restorer).await?;
-    let commit = cluster.restored_commit(restorer)?.expect("a new cluster takes segments");
+    let commit = cluster.restored_commit(restorer)?;
     for table in source.moment.catalog.tables().cloned().collect::<Vec<_>>() {
         let (mut segments, bytes) = (SegmentRestore::new(Arc::clone(cluster), restorer)?, source.mixed(&table, commit));
         for piece in bytes.chunks(between(100..5000) as usize) {

@@ -5,7 +5,7 @@
 //! time, and is refused otherwise.
 
 use crate::objects::Gaps;
-use crate::{CatalogChange, CatalogState};
+use crate::{CatalogChange, CatalogState, Gate};
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, TableDef};
 use proto::{ChunkId, Error, Result, SqlState, TableId, TimeRanges};
@@ -61,9 +61,7 @@ impl ChunkRestore {
     /// # Errors
     /// `42809` for a relation without chunks of its own, `55000` before the upgrade is finalized.
     pub fn new(today: Arc<CatalogState>, table: TableId, window: TimeRanges) -> Result<ChunkRestore> {
-        if !today.records_gaps() {
-            today.check_version(proto::version::WIRE.current, "restoring chunks")?;
-        }
+        today.require(Gate::Gaps, "restoring chunks")?;
         let table = Arc::clone(today.existing_table(table)?);
         if table.is_partitioned() || table.query.is_some() || crate::temporary::is_temporary(&table.schema) {
             let text = format!("cannot restore chunks of \"{}\"", table.name);

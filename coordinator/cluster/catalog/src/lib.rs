@@ -12,6 +12,7 @@
 //! - `schema/`, `access/`, `placement/` and `publications/` have the rules of one subject each. `apply/` routes a change to them.
 //! - `claims` and `assumptions` keep concurrent changes apart, and `publish` shows the newest state. `past` has the earlier ones.
 //! - `restore` and `extract/` take over the catalog of a backup, or a part of it. `chunk_restore` plans the return of dropped chunks.
+//! - `gates` lists the features that wait until an upgrade is finalized.
 //! - [`search_path`], [`temporary`] and [`row_security`] say what names and policies mean to a session.
 //!
 //! Invariants
@@ -31,6 +32,7 @@ mod chunk_restore;
 mod claims;
 pub mod errors;
 mod extract;
+mod gates;
 mod index;
 mod indexed;
 mod objects;
@@ -60,14 +62,15 @@ pub use chunk_restore::{AggregateRepair, ChunkRestore, RestoreStep};
 pub use claims::{Access, Claims};
 pub use definitions::{ChunkIndex, ChunkKey, Slice};
 pub use extract::{Numbers, SelectedTable, Selection};
+pub use gates::{Gate, not_finalized};
 pub use indexed::{Indexed, Tag};
 pub use objects::{
     Action, Age, ArgumentDef, BackupId, BackupPolicy, BucketState, CHUNKS_MAX_OPTION, Call, ColumnNames, CronCommand,
     DATABASE_OWNER, Database, DefaultGrant, DefaultGrants, DomainDef, Extension, FIRST_USER_JOB, FunctionDef, Grant,
-    Grantee, Grants, HeldRoles, HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, PAUSED_BY_VERSION, Privilege,
-    Publication, PublishedAction, Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable,
-    SequenceDef, SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined,
-    rights_of, sequence_of,
+    Grantee, Grants, HeldRoles, HintPlace, Hints, Job, JobRun, JobRuns, NodeDef, Privilege, Publication,
+    PublishedAction, Restorer, RetiredSet, Right, Rights, Role, RuleDef, RuleGroup, Schema, Securable, SequenceDef,
+    SequencePosition, ServerDef, Servers, Span, TypeDef, ViewDef, everybody, node_of_member, predefined, rights_of,
+    sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
 pub use placement::{Loss, Placement, VACANT, crowding, is_second_copy};

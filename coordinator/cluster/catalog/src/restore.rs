@@ -123,7 +123,7 @@ impl CatalogState {
         let former_default = backup.default_replication_factor();
         backup.replication_factor = Some(self.fitting_factor(former_default, former_default, &nodes));
         for job in backup.jobs().filter(|job| job.is_unsafe_in_copy()).cloned().collect::<Vec<_>>() {
-            backup.jobs.insert(job.id, Arc::new(self.paused(&job, "a restore")));
+            backup.jobs.insert(job.id, Arc::new(job.paused("a restore")));
         }
         for job in backup.jobs.keys_with(Tag::Backup) {
             backup.job_runs.remove(&job);

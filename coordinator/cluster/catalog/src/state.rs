@@ -280,35 +280,6 @@ impl CatalogState {
     }
 
     /// # Errors
-    /// 55000 for a `feature` that needs a later cluster version.
-    pub fn check_version(&self, needed: u32, feature: &str) -> Result<()> {
-        if self.cluster_version() >= needed {
-            return Ok(());
-        }
-        let text = format!("{feature} is not possible before the upgrade is finalized");
-        Err(proto::Error::new(proto::SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
-            .hint("Call seriatim.finalize_upgrade()."))
-    }
-
-    /// Whether definitions can hold collations, which the previous release lacks.
-    pub fn stores_collations(&self) -> bool {
-        const COLLATIONS_VERSION: u32 = 25;
-        self.cluster_version() >= COLLATIONS_VERSION
-    }
-
-    /// # Errors
-    /// 55000 if the previous release may still come back, and lacks a type or a function that the change would store.
-    pub fn check_readable<T: Serialize + serde::de::DeserializeOwned>(&self, change: &T) -> Result<()> {
-        let needed = proto::version::WIRE.current;
-        if self.cluster_version() >= needed {
-            return Ok(());
-        }
-        let read = || drop(serde_json::to_value(change).and_then(serde_json::from_value::<T>));
-        let additions = proto::version::additions_read_by(read);
-        additions.first().map_or(Ok(()), |name| self.check_version(needed, &format!("a definition that uses {name}")))
-    }
-
-    /// # Errors
     /// 55000 if this build is too old for the version.
     pub fn raise_cluster_version(&mut self, version: u32) -> Result<()> {
         if version > self.cluster_version() {

@@ -10,9 +10,6 @@ use proto::{ChunkLayout, ChunkStats, DataNode, NodeChunks, NodeControl, NodeName
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The first wire version with `NodeControl::grant_reserve`.
-const GRANT_VERSION: u32 = 25;
-
 /// Supplied by the binary: gRPC to another process, or the node itself in this one.
 pub trait NodeConnector: Send + Sync + 'static {
     /// A handle to the node at `address` (`host:port`); it may connect on first use.
@@ -95,7 +92,7 @@ impl Nodes {
     /// See `NodeControl::grant_reserve`. A node that misses it treats the transaction like any other.
     pub async fn grant_reserve(&self, txn: TxnId) {
         let mut links = self.all();
-        links.retain(|link| link.protocol() >= GRANT_VERSION);
+        links.retain(|link| link.is_up());
         join_all(links.iter().map(|link| link.grant_reserve(txn))).await;
     }
 

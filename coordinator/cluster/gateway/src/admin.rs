@@ -1,7 +1,7 @@
 //! The gateway's side of `cluster::admin`. Besides the errors that it names, each call fails when the lease ends.
 
 use crate::Cluster;
-use catalog::{ChunkKey, NodeDef, Period};
+use catalog::{ChunkKey, Gate, NodeDef, Period};
 use cluster::admin::{
     AdminRequest, Backlog, Deletions, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified,
 };
@@ -96,7 +96,7 @@ impl Cluster {
     /// # Errors
     /// 55000 before the upgrade is finalized.
     pub async fn deletions(&self, tables: Vec<TableId>) -> Result<Vec<Deletions>> {
-        self.catalog().check_version(proto::version::WIRE.current, "listing deleted rows")?;
+        self.catalog().require(Gate::Purges, "listing deleted rows")?;
         self.admin(AdminRequest::Deletions(tables)).await
     }
 
@@ -106,7 +106,7 @@ impl Cluster {
     /// # Errors
     /// 55000 before the upgrade is finalized; the nodes'.
     pub async fn purge(&self, tables: Vec<TableId>, until: CommitSeq) -> Result<Vec<Deletions>> {
-        self.catalog().check_version(proto::version::WIRE.current, "VACUUM FULL")?;
+        self.catalog().require(Gate::Purges, "VACUUM FULL")?;
         self.admin(AdminRequest::Purge { tables, until }).await
     }
 

@@ -5,7 +5,7 @@
 
 use crate::{Cause, Host, Partials, Refresh, finished};
 use arrow::array::RecordBatch;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Gate};
 use definitions::continuous::{Coverage, RANGES_MAX};
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
@@ -115,7 +115,7 @@ pub async fn truncate(session: &mut dyn Host, view: TableId) -> Result<()> {
 
 async fn lock(session: &mut dyn Host, view: TableId, what: &str) -> Result<Arc<CatalogState>> {
     let catalog = session.catalog().await;
-    catalog.check_version(proto::version::WIRE.current, what)?;
+    catalog.require(Gate::AggregateHistory, what)?;
     Partials::lock(session, &catalog.aggregates_from(view)).await
 }
 

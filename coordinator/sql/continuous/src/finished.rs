@@ -17,9 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tree::{Body, Builder, Computed, Reader};
 
-/// The first cluster version whose servers all tell finished rows from partials.
-pub const FINISHED_VERSION: u32 = 25;
-
 /// The aggregate, and those that its finished rows can outdate.
 pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
     let has_rows = catalog.aggregates().get(&view).is_some_and(|own| own.keeps_refreshes());
@@ -46,8 +43,7 @@ pub async fn lock_over(session: &mut dyn Host, table: TableId) -> Result<Vec<Tab
 pub async fn begin_if_needed(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
-    if aggregate.finished.is_none() && catalog.cluster_version() >= FINISHED_VERSION && is_needed(&catalog, aggregate)?
-    {
+    if aggregate.finished.is_none() && is_needed(&catalog, aggregate)? {
         begin(session, view).await?;
     }
     Ok(())
@@ -204,7 +200,7 @@ async fn cease(session: &mut dyn Host, view: TableId) -> Result<()> {
 /// the locks itself.
 ///
 /// # Errors
-/// `0A000` for an aggregate that cannot store finished rows, `55000` before the upgrade is finalized.
+/// `0A000` for an aggregate that cannot store finished rows, and as [`drop_states`].
 pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet<u32>, what: &str) -> Result<()> {
     let catalog = Partials::lock(session, &[view]).await?;
     let (aggregate, definition) = (catalog.aggregate(view)?, view_of(&catalog, view)?);
@@ -214,7 +210,6 @@ pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet
             "Create a function with another name. Dropping the aggregate would also drop the history that it keeps.",
         ));
     };
-    catalog.check_version(FINISHED_VERSION, &what)?;
     let changes_states = !Calls::per_row(&catalog, &shape).routines.is_disjoint(changed);
     if aggregate.finished.is_none() {
         begin(session, view).await?;

@@ -4,7 +4,7 @@ use crate::{Host, Partials, finished, put, with_value_columns};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use binder::BoundQuery;
-use catalog::{Relation, ViewDef, errors};
+use catalog::{Gate, Relation, ViewDef, errors};
 use cluster::locks::Mode;
 use definitions::continuous::{Bucket, ContinuousDef, Coverage, Imported, times_of};
 use definitions::{ColumnDef, TableDef};
@@ -38,7 +38,7 @@ pub async fn import_buckets(session: &mut dyn Host, import: ImportBuckets) -> Re
     Box::pin(finished::begin_if_needed(session, import.view)).await?;
     let catalog = session.catalog().await;
     if !import.are_dropped {
-        catalog.check_version(proto::version::WIRE.current, "importing buckets whose rows are not dropped")?;
+        catalog.require(Gate::AggregateHistory, "importing buckets whose rows are not dropped")?;
     }
     let (Some(Relation::View(view)), Some(rows)) =
         (catalog.relation_by_id(import.view), catalog.table_by_id(import.rows))

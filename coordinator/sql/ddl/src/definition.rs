@@ -89,7 +89,7 @@ pub fn depends_on_settings(stored: &Stored) -> bool {
     })
 }
 
-pub fn any_part(stored: &Stored, is_one: impl Fn(&Expr) -> bool) -> bool {
+fn any_part(stored: &Stored, is_one: impl Fn(&Expr) -> bool) -> bool {
     let mut found = false;
     stored.expr().iter().for_each(|expr| expr.visit(&mut |part| found |= is_one(part)));
     found

@@ -116,7 +116,7 @@ async fn add(session: &mut dyn Context, mut job: Job, cannot_run: bool) -> Resul
     job.id = session.cluster().new_job_id();
     if job.is_unsafe_in_copy() || (job.scheduled && cannot_run) {
         let catalog = session.catalog().await;
-        job = catalog.paused(&job, "a restore");
+        job = job.paused("a restore");
         session.notice(Notice::warning(SqlState::WARNING, catalog.pause_note(&job)));
     }
     session.change(CatalogChange::AddJob(job)).await

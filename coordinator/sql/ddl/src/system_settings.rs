@@ -9,8 +9,6 @@ use service::Notice;
 use settings::Reach;
 use syntax::ast::VariableSetStmt;
 
-/// The first cluster version whose servers all apply these settings.
-const SYSTEM_SETTINGS_VERSION: u32 = 25;
 const TAG: &str = "ALTER SYSTEM";
 
 pub async fn alter(session: &mut dyn Context, change: &VariableSetStmt) -> Result<&'static str> {
@@ -20,7 +18,6 @@ pub async fn alter(session: &mut dyn Context, change: &VariableSetStmt) -> Resul
         return Err(no_privilege("permission denied to perform ALTER SYSTEM"));
     }
     let catalog = session.catalog().await;
-    catalog.check_version(SYSTEM_SETTINGS_VERSION, TAG)?;
     if let VariableSetStmt::Set { name, value } = change {
         let name = &name.value;
         settings::check_setting(name, value)?;

@@ -27,11 +27,6 @@ pub trait Catalog {
         None
     }
 
-    /// False until the upgrade from a release without collations is finalized. Definitions then leave out those that sort by bytes.
-    fn stores_collations(&self) -> bool {
-        true
-    }
-
     /// A user-defined type. It is not asked for under the name of a built-in one. A domain is its base type.
     ///
     /// # Errors

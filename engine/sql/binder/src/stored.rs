@@ -1,7 +1,6 @@
 //! Definitions on their way into the catalog, and from there into a statement. A stored tree names relations and their columns
 //! by id; its copy in a statement has today's columns and enum labels, and ids of that statement.
 
-use crate::collation::drop_bytewise_clauses;
 use crate::scope::{ColumnFacts, Role};
 use crate::whole_rows::{self, CurrentColumns};
 use crate::{Binder, BoundQuery, Catalog, Environment, Relation, errors};
@@ -160,9 +159,6 @@ impl Binder<'_> {
 }
 
 fn store(expr: &mut Expr, catalog: &dyn Catalog) -> Result<()> {
-    if !catalog.stores_collations() {
-        expr.visit_mut(&mut drop_bytewise_clauses);
-    }
     let (mut read, mut result) = (HashSet::new(), Ok(()));
     expr.visit(&mut |part| read.extend(part.as_column()));
     let (mut columns, mut ctes, mut ctes_count) = (HashMap::new(), HashMap::new(), 0);

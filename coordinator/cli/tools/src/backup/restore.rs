@@ -21,7 +21,7 @@ use anyhow::{Context, bail};
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::concat_batches;
 use bytes::Bytes;
-use catalog::{CatalogState, PAUSED_BY_VERSION};
+use catalog::CatalogState;
 use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use futures::future::try_join_all;
@@ -444,9 +444,6 @@ impl Target {
             let status = status::fetch(&self.client).await.ok();
             let jobs = backup.jobs().filter(|job| job.is_unsafe_in_copy());
             let mut notes = jobs.map(|job| backup.pause_note(job)).collect::<Vec<_>>();
-            if !notes.is_empty() && status.as_ref().is_none_or(|status| status.cluster_version < PAUSED_BY_VERSION) {
-                notes.push("check these jobs now: servers of earlier releases pause only backups and rules".to_owned());
-            }
             notes.extend(status.and_then(|status| fewer_replicas(backup, status.nodes.len())));
             return Ok(notes);
         }

@@ -1,6 +1,6 @@
 //! `CatalogState::apply` for chunks, and for the gaps that dropped ones leave.
 
-use crate::{CatalogState, errors};
+use crate::{CatalogState, Gate, errors};
 use definitions::ChunkDef;
 use proto::{ChunkId, Result, TableId};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl CatalogState {
     }
 
     pub(super) fn open_gap(&mut self, dropped: &ChunkDef) {
-        if self.records_gaps() {
+        if self.allows(Gate::Gaps) {
             let mut gaps = self.gaps.remove(&dropped.table).unwrap_or_default();
             Arc::make_mut(&mut gaps).open(dropped);
             self.gaps.insert(dropped.table, gaps);

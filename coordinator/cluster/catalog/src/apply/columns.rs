@@ -1,6 +1,6 @@
 //! `CatalogState::apply` for the columns of tables.
 
-use crate::{CatalogState, ColumnAlteration, Securable, errors, expressions};
+use crate::{CatalogState, ColumnAlteration, Gate, Securable, errors, expressions};
 use definitions::{ColumnDef, Compression, IndexItem};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
@@ -94,7 +94,7 @@ impl CatalogState {
     }
 
     pub(crate) fn count_conversion(&mut self, table: TableId, column: ColumnId) {
-        if self.records_gaps() {
+        if self.allows(Gate::Gaps) {
             let count = self.conversions_count(table, column);
             let mut counts = self.conversions.remove(&table).unwrap_or_default();
             counts.insert(column, count + 1);

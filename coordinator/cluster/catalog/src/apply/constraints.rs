@@ -32,9 +32,7 @@ impl CatalogState {
             }
             C::AddForeignKey { table, key } => {
                 self.existing_table(*table)?;
-                if self.existing_table(key.references)?.hypertable.is_some() {
-                    self.check_keys_to_hypertables()?;
-                }
+                self.existing_table(key.references)?;
                 self.edit_table(key.references)?.referenced_by.insert(*table);
                 self.edit_table(*table)?.foreign_keys.push(key.clone());
                 self.oid_taken(key.oid);
@@ -93,11 +91,6 @@ impl CatalogState {
             }
             _ => unreachable!("apply takes every other change"),
         }
-    }
-
-    pub(crate) fn check_keys_to_hypertables(&self) -> Result<()> {
-        const KEYS_TO_HYPERTABLES_VERSION: u32 = 25;
-        self.check_version(KEYS_TO_HYPERTABLES_VERSION, "a foreign key to a hypertable")
     }
 
     /// Dropping a chunk reads no rows, so it cannot know whether others refer to them.

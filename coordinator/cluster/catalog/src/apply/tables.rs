@@ -265,9 +265,6 @@ impl CatalogState {
             let text = format!("table \"{}\" is already a hypertable", table.name);
             return Err(Error::new(SqlState::HYPERTABLE_EXISTS, text));
         }
-        if !table.referenced_by.is_empty() {
-            self.check_keys_to_hypertables()?;
-        }
         let keeps_chunks = table.hypertable.is_some() && self.chunks_fit_any_space(id);
         if !keeps_chunks && !self.chunks(id).is_empty() {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));

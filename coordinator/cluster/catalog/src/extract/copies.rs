@@ -329,7 +329,7 @@ impl Extraction<'_> {
 
     /// It is paused: a retention policy would drop the very rows that were asked for.
     fn job(&mut self, former: &Job) -> Option<Job> {
-        let paused = if former.scheduled { self.target.paused(former, "a restore") } else { former.clone() };
+        let paused = if former.scheduled { former.paused("a restore") } else { former.clone() };
         let mut job = Job { table: former.table.map(|id| self.new.relation(id)), ..paused };
         match &mut job.action {
             Action::Call(Call { database, owner, .. })

@@ -6,25 +6,14 @@
 //! Rows that arrive in a gap make a *late* chunk, which may be dropped in its turn. Its return leaves the gap open, because the earlier
 //! rows are still missing.
 
-use crate::CatalogState;
 use definitions::{ChunkDef, SharedMap};
 use proto::{ChunkId, SlotSet, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 
-/// The first cluster version that records gaps and conversions of columns.
-const GAPS_VERSION: u32 = 25;
 /// Beyond these limits the oldest gaps are forgotten. Retention usually leaves one range for each hash slice.
 const RANGES_MAX: usize = 1000;
 const HASH_SLICES_MAX: usize = 1024;
 const LATE_CHUNKS_MAX: usize = 1000;
-
-impl CatalogState {
-    /// Whether this state records dropped chunks and converted columns. It goes by the stored version, because a state from the
-    /// history or from a backup may be older than any version that this build can write.
-    pub fn records_gaps(&self) -> bool {
-        self.cluster_version >= GAPS_VERSION
-    }
-}
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Gaps {

@@ -9,8 +9,6 @@ use types::{TimeZone, format_interval};
 pub const FIRST_USER_JOB: u32 = 1000;
 /// Where TimescaleDB has its own.
 const FUNCTIONS: &str = "_timescaledb_functions";
-/// The first cluster version whose servers all keep `Job::paused_by`.
-pub const PAUSED_BY_VERSION: u32 = 25;
 
 pub const CHUNKS_MAX_OPTION: &str = "maxchunks_to_compress";
 
@@ -186,13 +184,14 @@ fn jsonb_object<'a>(mut members: Vec<(&'a str, String)>, options: &'a [(String, 
     format!("{{{}}}", members.join(", "))
 }
 
-impl crate::CatalogState {
+impl Job {
     /// The job, paused with a reminder that names the `cause`.
-    pub fn paused(&self, job: &Job, cause: &str) -> Job {
-        let paused_by = (self.cluster_version() >= PAUSED_BY_VERSION).then(|| cause.to_owned());
-        Job { scheduled: false, paused_by, ..job.clone() }
+    pub fn paused(&self, cause: &str) -> Job {
+        Job { scheduled: false, paused_by: Some(cause.to_owned()), ..self.clone() }
     }
+}
 
+impl crate::CatalogState {
     /// Tells the operator that the job is paused, and how to resume it.
     pub fn pause_note(&self, job: &Job) -> String {
         let (id, purpose) = (job.id, self.job_purpose(job));

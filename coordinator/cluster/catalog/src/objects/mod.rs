@@ -24,8 +24,7 @@ pub use databases::{Database, DefaultGrants, Extension, Schema};
 pub use functions::{ArgumentDef, FunctionDef};
 pub(crate) use gaps::Gaps;
 pub use jobs::{
-    Action, Age, BackupPolicy, CHUNKS_MAX_OPTION, Call, CronCommand, FIRST_USER_JOB, Job, JobRun, JobRuns,
-    PAUSED_BY_VERSION, Span,
+    Action, Age, BackupPolicy, CHUNKS_MAX_OPTION, Call, CronCommand, FIRST_USER_JOB, Job, JobRun, JobRuns, Span,
 };
 pub use machines::{NodeDef, ServerDef, Servers, node_of_member};
 pub use memberships::HeldRoles;

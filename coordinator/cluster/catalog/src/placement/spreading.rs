@@ -5,14 +5,11 @@ use definitions::TableDef;
 use proto::{SlotSet, TableId};
 use types::quote_ident;
 
-const LATE_SPACE_VERSION: u32 = 25;
-
 impl CatalogState {
     /// Whether the chunks of a hypertable can stay when it gets a space column. A chunk with all slots holds the right rows,
     /// whichever column is hashed.
     pub fn chunks_fit_any_space(&self, table: TableId) -> bool {
-        let is_known = self.cluster_version() >= LATE_SPACE_VERSION;
-        self.chunks(table).iter().all(|chunk| is_known && chunk.slots == SlotSet::ALL)
+        self.chunks(table).iter().all(|chunk| chunk.slots == SlotSet::ALL)
     }
 
     /// How many hash slices would spread the table's new rows over nodes that get none of them now.

@@ -4,7 +4,7 @@
 //! other. So it is chosen as if there were no zones, and the first server that names its zone does not attract a copy of everything.
 
 use super::replicas::Placement;
-use crate::{CatalogState, Servers};
+use crate::Servers;
 use proto::NodeName;
 use proto::failpoint::Bug;
 
@@ -14,14 +14,6 @@ pub fn crowding<'a>(zone: Option<&str>, used: impl IntoIterator<Item = Option<&'
         return 0;
     }
     used.into_iter().filter(|other| *other == zone).count()
-}
-
-impl CatalogState {
-    /// Whether servers can have zones, which the previous release lacks.
-    pub fn stores_zones(&self) -> bool {
-        const ZONES_VERSION: u32 = 25;
-        self.cluster_version() >= ZONES_VERSION
-    }
 }
 
 impl Servers {

@@ -3,7 +3,7 @@
 //! No schema lists the table of partials, so that no statement can write to it or change it. It follows the view's owner and the
 //! placement of the hypertable.
 
-use crate::{CatalogChange, CatalogState, ChunkKey, Tag, errors};
+use crate::{CatalogChange, CatalogState, ChunkKey, Gate, Tag, errors};
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::{ChunkDef, SharedMap, TableDef};
 use proto::{CommitSeq, Result, TableId, TimeRanges};
@@ -11,8 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::ExprKind;
 
-/// The first cluster version whose servers all change the case of letters one by one.
-const SIMPLE_CASE_VERSION: u32 = 24;
 /// The functions and operators to which earlier releases gave other results for a few values.
 const CHANGED_FUNCTIONS: [&str; 6] = ["upper", "lower", "initcap", "~~*", "!~~*", "sign"];
 
@@ -76,16 +74,10 @@ impl CatalogState {
         })
     }
 
-    /// Whether the values that release 0.3 computed have been replaced. After a full stop, that still waits until the upgrade is
-    /// finalized, so this reads the version that was last raised.
-    pub fn has_simple_case(&self) -> bool {
-        self.cluster_version >= SIMPLE_CASE_VERSION
-    }
-
     /// Whether an earlier release may have stored other partials than this one would, and may still do so. Real-time readers then
     /// take all live partials as dirty. A user-defined function may call anything.
     pub fn has_former_partials(&self, aggregate: &ContinuousDef) -> bool {
-        if self.has_simple_case() {
+        if self.allows(Gate::SimpleCase) {
             return false;
         }
         let mut found = self.aggregates.get(&aggregate.source).is_some_and(|lower| self.has_former_partials(lower));
@@ -102,7 +94,7 @@ impl CatalogState {
 
     /// Before the cluster version is raised: the next refresh computes such partials again.
     pub(crate) fn forget_former_partials(&mut self, raised_to: u32) {
-        if raised_to < SIMPLE_CASE_VERSION {
+        if raised_to < Gate::SimpleCase.version() {
             return;
         }
         let views =

@@ -1,13 +1,11 @@
 //! The history of continuous aggregates, as far as the catalog alone decides or reports it. The crate `continuous` makes and removes it.
 
-use crate::CatalogState;
+use crate::{CatalogState, Gate};
 use definitions::continuous::{ContinuousDef, Coverage};
 use proto::{TableId, TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use types::quote_ident;
 
-/// The first cluster version whose servers all leave out the rows of periods that are history.
-const HISTORY_VERSION: u32 = 26;
 /// A notice or the status names at most so many forced refreshes of one aggregate. The later ones show when those are done.
 const FORCED_WINDOWS_MAX: usize = 5;
 
@@ -36,7 +34,7 @@ impl UncountedRows {
 impl CatalogState {
     /// Whether aggregates record their periods of history. Until an upgrade is finalized, they behave as in the previous release.
     pub fn keeps_history(&self) -> bool {
-        self.cluster_version() >= HISTORY_VERSION
+        self.allows(Gate::AggregateHistory)
     }
 
     /// The view, and then those that are built on it. Each comes after its source.
@@ -118,7 +116,7 @@ impl CatalogState {
 
     /// Gives all aggregates their periods, before the cluster version is raised or a backup is restored.
     pub(crate) fn record_periods(&mut self, version: u32) {
-        if version < HISTORY_VERSION {
+        if version < Gate::AggregateHistory.version() {
             return;
         }
         let coverages =

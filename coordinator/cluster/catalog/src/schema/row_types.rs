@@ -13,9 +13,6 @@ use std::sync::Arc;
 use tree::{Dependencies, DomainRef, Renumbering, Stored, replace_type};
 use types::{PgType, UserType, derived_array_oid};
 
-/// From this cluster version on, a table can gain columns while values of its row type are stored.
-pub(super) const GROWING_ROWS_VERSION: u32 = 25;
-
 impl CatalogState {
     /// A type that `CREATE TYPE` has made, or the row type of a relation.
     pub fn any_type(&self, oid: u32) -> Option<Arc<TypeDef>> {
@@ -112,10 +109,7 @@ impl CatalogState {
         if let Some(table) = table {
             next.edit_table(id)?.fields_min = match change {
                 _ if !self.stores_type(id.0) => None,
-                C::AddColumn { .. } => {
-                    self.check_version(GROWING_ROWS_VERSION, "adding a column to a table whose row type is in use")?;
-                    fields_min.or(Some(table.columns.len()))
-                }
+                C::AddColumn { .. } => fields_min.or(Some(table.columns.len())),
                 _ => fields_min,
             };
         }

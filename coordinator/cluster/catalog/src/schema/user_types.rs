@@ -3,7 +3,6 @@
 
 use super::dependents::Object;
 use super::expressions::{expressions, expressions_mut};
-use super::row_types::GROWING_ROWS_VERSION;
 use crate::{CatalogState, Tag, TypeDef, errors};
 use definitions::view::ViewQuery;
 use proto::{Error, Result, SqlState};
@@ -86,9 +85,8 @@ impl CatalogState {
         let oid = def.ty.oid;
         // Another role's type may pass its limit of fields this way. Otherwise that role could keep agents from adding columns.
         let added = def.ty.attributes().get(before.ty.attributes().len()..).unwrap_or_default();
-        let gains_plain_column = def.ty.is_of_relation()
-            && matches!(added, [(_, ty)] if !matches!(ty, PgType::Row(_) | PgType::Array(_)))
-            && self.cluster_version() >= GROWING_ROWS_VERSION;
+        let gains_plain_column =
+            def.ty.is_of_relation() && matches!(added, [(_, ty)] if !matches!(ty, PgType::Row(_) | PgType::Array(_)));
         let check = |outer: &types::UserType, owner: &str| {
             if gains_plain_column && owner != def.owner { Ok(()) } else { outer.check_fields() }
         };

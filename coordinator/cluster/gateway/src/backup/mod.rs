@@ -71,7 +71,7 @@ impl CatalogBackup {
     pub fn decode_for(bytes: &[u8], target: &CatalogState) -> Result<CatalogBackup> {
         let backup = CatalogBackup::decode(bytes)?;
         if backup.format > FORMAT.at(target.cluster_version()) {
-            target.check_version(proto::version::protocol(), "restoring a backup of this release")?;
+            return Err(catalog::not_finalized("restoring a backup of this release"));
         }
         Ok(backup)
     }

@@ -28,8 +28,6 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use wal::replication::ExportHead;
 
-/// The leader of an earlier version moves and compares replicas during a restore.
-const CLUSTER_VERSION_MIN: u32 = 25;
 const HEADER_BYTES: usize = 8;
 /// Of one statement. A node takes as many copies at once when it catches up.
 const CHUNKS_MAX: usize = 32;
@@ -51,14 +49,14 @@ pub struct SegmentRestore {
 }
 
 impl Cluster {
-    /// The commit to which restored segments are to belong. `None` if the cluster takes none.
+    /// The commit to which restored segments are to belong.
     ///
     /// # Errors
     /// 55000 unless this session is restoring the cluster.
-    pub fn restored_commit(&self, restorer: Restorer) -> Result<Option<CommitSeq>> {
+    pub fn restored_commit(&self, restorer: Restorer) -> Result<CommitSeq> {
         let catalog = self.catalog();
         catalog.check_restorer(restorer)?;
-        Ok((catalog.cluster_version() >= CLUSTER_VERSION_MIN).then_some(catalog.seq()))
+        Ok(catalog.seq())
     }
 }
 

@@ -6,9 +6,8 @@
 
 use super::migration::{Effect, Write};
 use super::state::Transaction;
-use catalog::{CatalogChange, CatalogState, Publication, PublishedAction, PublishedTable, Reading, Tag};
+use catalog::{CatalogChange, CatalogState, Gate, Publication, PublishedAction, PublishedTable, Reading, Tag};
 use definitions::{ChunkDef, TableDef};
-use proto::version::WIRE;
 use proto::{Error, Result, SubTxn, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -130,7 +129,7 @@ impl Transaction {
                 if is_altered || emptied.contains(&table) {
                     return Err(lost_events(if is_altered { "altering" } else { "truncating" }, publication, sent));
                 }
-                if self.has_lone_holder(table) && catalog.cluster_version() >= WIRE.current {
+                if self.has_lone_holder(table) && catalog.allows(Gate::PublishedActions) {
                     self.change(CatalogChange::MarkTransientRows(table))?;
                 }
             }
@@ -138,8 +137,10 @@ impl Transaction {
             if !sending.is_empty()
                 && let Some(reading) = actions.reading(catalog.root_of(table), &sending)?
             {
-                catalog
-                    .check_version(WIRE.current, "this write to a table of which only some changes are published")?;
+                catalog.require(
+                    Gate::PublishedActions,
+                    "this write to a table of which only some changes are published",
+                )?;
                 self.change(CatalogChange::MarkActions { table, reading })?;
             }
         }

@@ -23,7 +23,6 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use proto::failpoint::Bug;
-use proto::version::SHORT_COMMITS_VERSION;
 use proto::{ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, failpoint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -84,8 +83,7 @@ impl Transaction {
         let needs_record = catalog.table_by_id(table).is_some_and(|table| catalog.placement(table).factor > 1);
         // A node may be back, and its replica would fall behind for nothing.
         let has_all_nodes = catalog.nodes().all(|node| cluster.node_up(&node.name));
-        if !(needs_record && has_all_nodes && cluster.is_remote() && catalog.cluster_version() >= SHORT_COMMITS_VERSION)
-        {
+        if !(needs_record && has_all_nodes && cluster.is_remote()) {
             return false;
         }
         let (object, term) = (Object::Table(catalog.root_of(table)), Term::Transaction(self.id.number));

@@ -126,7 +126,7 @@ impl<S: SurvivingStore> Survivor<S> {
         loss.changes.push(CatalogChange::Server(ServerChange::NoteVoters(vec![self.member()])));
         let mut paused_jobs = Vec::new();
         for job in catalog.jobs().filter(|job| job.scheduled && matches!(job.action, Action::Backup(_))) {
-            loss.changes.push(CatalogChange::AlterJob(catalog.paused(job, "a recovery")));
+            loss.changes.push(CatalogChange::AlterJob(job.paused("a recovery")));
             paused_jobs.push(job.id);
         }
         Ok(RecoveryPlan {

@@ -9,7 +9,6 @@ use crate::sequencer::commit::core::Input;
 use cluster::Link;
 use cluster::runtime::timeout;
 use proto::failpoint::Bug;
-use proto::version::SHORT_COMMITS_VERSION;
 use proto::{CommitMode, CommitSeq, Error, NodeTransactions, Result, TxnId};
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ const LAG_MAX: Duration = Duration::from_millis(5);
 /// Tells a participant of a decision that has just become durable.
 pub(crate) async fn tell(sequencer: &Sequencer, txn: TxnId, seq: CommitSeq, link: &Link) -> Input {
     let node = link.name().clone();
-    let may_lag = !seq.0.is_multiple_of(SYNCED_EVERY) && sequencer.catalog().cluster_version() >= SHORT_COMMITS_VERSION;
+    let may_lag = !seq.0.is_multiple_of(SYNCED_EVERY);
     if may_lag && let Some(stored) = sequencer.log.stored_beside(&node) {
         if let Err(error) = link.commit(txn, seq, CommitMode::Recorded).await {
             return Input::Told(node, Err(error));

@@ -9,7 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::{cast, filter_record_batch, is_null};
 use arrow::datatypes::DataType;
 use binder::BoundQuery;
-use catalog::{CatalogChange, Relation, ViewDef, errors};
+use catalog::{CatalogChange, Gate, Relation, ViewDef, errors};
 use cluster::locks::Mode;
 use definitions::continuous::{ContinuousDef, Coverage, Imported};
 use definitions::{ColumnDef, TableDef};
@@ -41,7 +41,7 @@ pub async fn load(session: &mut dyn Host, view: TableId, dump: &TableDef) -> Res
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).hint("TRUNCATE removes it."));
     }
     if !state.coverage.history.is_empty() || !state.coverage.dropped.is_empty() {
-        catalog.check_version(proto::version::WIRE.current, "loading the history of a continuous aggregate")?;
+        catalog.require(Gate::AggregateHistory, "loading the history of a continuous aggregate")?;
     }
     let layout = Layout::of_view(view, former.source, &session.query_context().await?)?;
     let mut aggregate = redefined(former, definition, &layout, &state).ok_or_else(|| misfit(dump))?;

@@ -6,7 +6,7 @@ use crate::Context;
 use crate::context::done;
 use crate::errors::{no_privilege, no_schema, not_allowed, syntax_error, undefined_column, wrong_object};
 use crate::routine::function;
-use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable, Tag};
+use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Gate, Grant, Grantee, Privilege, Relation, Securable, Tag};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
 use service::{Notice, Outcome};
 use syntax::ast::{AccessPriv, GrantStmt, Granted, Ident, PrivTarget};
@@ -198,7 +198,7 @@ fn on_extensions(
 /// # Errors
 /// `55000` while a server of the previous release may still run, which would take the entry for a grant.
 pub(super) fn check_withholding(catalog: &CatalogState) -> Result<()> {
-    catalog.check_version(proto::version::WIRE.current, "revoking a privilege from the owner")
+    catalog.require(Gate::OwnerPrivileges, "revoking a privilege from the owner")
 }
 
 /// Only for a statement whose being ignored gives nobody more rights than it asks for.

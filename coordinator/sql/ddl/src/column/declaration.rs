@@ -2,7 +2,6 @@
 
 use super::{collation, column_domain};
 use crate::Context;
-use crate::constraint::not_null;
 use crate::definition::{bind, is_mutable, of_table};
 use crate::errors::{invalid_definition, syntax_error};
 use crate::names::checked_name;
@@ -35,7 +34,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ast::ColumnDe
             ConstrType::Null => column.nullable = true,
             ConstrType::NotNull(_) => {
                 column.nullable = false;
-                column.not_null_name = not_null::kept_name(catalog, constraint.name.as_ref().map(ast::Ident::folded));
+                column.not_null_name = constraint.name.as_ref().map(ast::Ident::folded);
             }
             ConstrType::Default(_) | ConstrType::Generated(_) | ConstrType::Identity { .. } => column.default = None,
             // `keys`, `checks` and `foreign_keys` read these.

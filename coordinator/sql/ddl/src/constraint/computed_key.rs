@@ -6,7 +6,7 @@ use crate::definition::{binding, depends_on_settings, is_mutable};
 use crate::errors::invalid_definition;
 use crate::names::default_name;
 use binder::Environment;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Gate};
 use cluster::locks::Mode;
 use definitions::computed_key::ComputedKey;
 use definitions::{IndexDef, IndexItem, KeyDef, KeyKind, TableDef};
@@ -73,7 +73,7 @@ async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) ->
     });
     key.stored = (table.next_column.0..).map(ColumnId).zip(types).collect();
     key.inlined = inlined;
-    key.has_simple_case = key.has_former_case() && session.catalog().await.has_simple_case();
+    key.has_simple_case = key.has_former_case() && session.catalog().await.allows(Gate::SimpleCase);
     KeyPlan::new(table, &key)?;
     for (_, ty) in &key.stored {
         // Its values would be stored otherwise once it has further labels.

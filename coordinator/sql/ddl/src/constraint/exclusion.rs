@@ -59,7 +59,7 @@ pub async fn add(
         Some(condition) => Some(bind(session, of_table(&table), condition, Definition::IndexPredicate).await?),
         None => None,
     };
-    let (items, sorting) = items_of(&*session.catalog().await, &table, values)?;
+    let (items, sorting) = items_of(&table, values)?;
     let name = match &constraint.name {
         Some(name) => checked_name(name.folded())?,
         None => name_with(&*session.catalog().await, &table, &items, "excl"),

@@ -5,7 +5,7 @@ use super::any_kind::renamed_part;
 use super::{computed_key, foreign_keys, keys};
 use crate::Context;
 use crate::caller::Name;
-use crate::definition::{any_part, bind, of_table};
+use crate::definition::{bind, of_table};
 use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{column_of, owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
@@ -44,7 +44,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         None => None,
     };
     let catalog = session.catalog().await;
-    let (items, sorting) = items_of(&catalog, &table, values)?;
+    let (items, sorting) = items_of(&table, values)?;
     let name = match &create.name {
         Some(name) => name.folded(),
         None => default_name(&catalog, &table, &items),
@@ -156,13 +156,7 @@ async fn bound(
     definition: Definition<'_>,
 ) -> Result<Stored> {
     let catalog = session.catalog().await;
-    let takes_collations = create.unique || catalog.stores_collations();
     match bind(session, of_table(table), written, definition).await {
-        Ok(stored)
-            if !takes_collations && any_part(&stored, |part| part.as_collation_call(tree::COLLATE).is_some()) =>
-        {
-            Ok(Stored::text(written.to_string()))
-        }
         Ok(stored) if !create.unique && catalog.check_readable(&stored).is_err() => {
             Ok(Stored::text(written.to_string()))
         }
@@ -175,13 +169,8 @@ async fn bound(
     }
 }
 
-/// The items of an index and its [`IndexDef::sorting`], given each element with its bound expression. The previous release would
-/// lose the sorting, so there is none until the upgrade is finalized.
-pub fn items_of(
-    catalog: &CatalogState,
-    table: &TableDef,
-    values: Vec<(Stored, &SortBy)>,
-) -> Result<(Vec<IndexItem>, Vec<Sorting>)> {
+/// The items of an index and its [`IndexDef::sorting`], given each element with its bound expression.
+pub fn items_of(table: &TableDef, values: Vec<(Stored, &SortBy)>) -> Result<(Vec<IndexItem>, Vec<Sorting>)> {
     let (mut items, mut sorting) = (Vec::new(), Vec::new());
     for (value, given) in values {
         let (value, collation) = match value.expr().ok().and_then(|expr| expr.as_collation_call(tree::COLLATE)) {
@@ -200,7 +189,7 @@ pub fn items_of(
             .push(Sorting { collation: collation.filter(|own| table.implied_collation(&item) != Some(*own)), ..order });
         items.push(item);
     }
-    if !catalog.stores_collations() || sorting.iter().all(|own| *own == Sorting::default()) {
+    if sorting.iter().all(|own| *own == Sorting::default()) {
         sorting.clear();
     }
     Ok((items, sorting))

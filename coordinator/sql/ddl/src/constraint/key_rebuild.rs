@@ -3,7 +3,7 @@
 use super::{computed_key, keys};
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::CatalogChange;
+use catalog::{CatalogChange, Gate};
 use cluster::locks::Mode;
 use definitions::computed_key::ComputedKey;
 use definitions::{KeyDef, TableDef};
@@ -97,7 +97,7 @@ async fn renewed(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> R
         return Ok(None);
     }
     let mut new = ComputedKey { inlined, has_simple_case: false, ..former.clone() };
-    new.has_simple_case = new.has_former_case() && session.catalog().await.has_simple_case();
+    new.has_simple_case = new.has_former_case() && session.catalog().await.allows(Gate::SimpleCase);
     KeyPlan::new(table, &new)?;
     Ok(Some(new))
 }

@@ -4,17 +4,10 @@ use crate::column::column_domain;
 use crate::context::Context;
 use crate::errors::constraint_exists;
 use crate::validation;
-use catalog::{CatalogChange, CatalogState, ColumnAlteration};
+use catalog::{CatalogChange, ColumnAlteration};
 use definitions::{ColumnDef, TableDef};
 use proto::Result;
 use syntax::ast::Ident;
-
-/// The first cluster version that keeps the names.
-const NAMES_VERSION: u32 = 25;
-
-pub fn kept_name(catalog: &CatalogState, name: Option<String>) -> Option<String> {
-    name.filter(|_| catalog.cluster_version() >= NAMES_VERSION)
-}
 
 /// Only a session whose `pg_constraint` lists them can name one. For any other, `DROP CONSTRAINT IF EXISTS t_a_not_null` means a check.
 pub fn named<'a>(session: &dyn Context, table: &'a TableDef, name: &Ident) -> Option<&'a ColumnDef> {
@@ -40,9 +33,7 @@ pub async fn set(session: &mut dyn Context, table: &TableDef, column: &ColumnDef
         name = name.or(Some(free).filter(|free| !free.ends_with("not_null")));
     }
     let catalog = session.catalog().await;
-    let alteration = ColumnAlteration {
-        not_null_name: kept_name(&catalog, name),
-        ..column_domain::requiring(&catalog, table, column, true)
-    };
+    let alteration =
+        ColumnAlteration { not_null_name: name, ..column_domain::requiring(&catalog, table, column, true) };
     session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
 }

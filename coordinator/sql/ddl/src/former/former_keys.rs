@@ -5,7 +5,7 @@ use crate::constraint::key_rebuild::{Rebuild, same};
 use crate::definition::depends_on_settings;
 use crate::{Context, validation};
 use binder::Violation;
-use catalog::{CatalogState, temporary};
+use catalog::{CatalogState, Gate, temporary};
 use cluster::locks::Mode;
 use definitions::computed_key::{ComputedKey, use_former_case};
 use definitions::{ColumnDef, ColumnSource, TableDef};
@@ -15,7 +15,7 @@ use tree::{Expr, ExprKind, Stored, StoredColumn};
 
 /// The tables that have such keys or columns, themselves or in a partition.
 pub fn tables(catalog: &CatalogState) -> BTreeSet<TableId> {
-    if !catalog.has_simple_case() {
+    if !catalog.allows(Gate::SimpleCase) {
         return BTreeSet::new();
     }
     let permanent = catalog.tables().filter(|table| !temporary::is_temporary(&table.schema));

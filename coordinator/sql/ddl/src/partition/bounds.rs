@@ -5,6 +5,7 @@ use crate::definition::{bind, depends_on_settings, is_mutable, of_table};
 use crate::errors::{invalid_definition, invalid_table, invalid_value, undefined_column};
 use crate::{Context, validation};
 use binder::Definition;
+use catalog::Gate;
 use definitions::partition::{Bound, KeyItem, Literal, Scheme, Strategy, Value};
 use definitions::{ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
@@ -64,7 +65,7 @@ pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &P
         }
         key.push(item);
     }
-    let scheme = Scheme::new(strategy, key, session.catalog().await.has_simple_case());
+    let scheme = Scheme::new(strategy, key, session.catalog().await.allows(Gate::SimpleCase));
     if table.columns.iter().any(|column| matches!(column.source, ColumnSource::Computed(_)) && scheme.reads(column.id))
     {
         return Err(invalid_definition("cannot use generated column in partition key"));

@@ -10,7 +10,7 @@ use crate::removal::dependents;
 use crate::type_names::{bare_name, declared_domain};
 use crate::{Context, definition};
 use binder::{DefinedTable, Definition};
-use catalog::{CatalogChange, CatalogState, FunctionDef, Tag, temporary};
+use catalog::{CatalogChange, CatalogState, FunctionDef, Gate, Tag, temporary};
 use proto::{Error, Result, SqlState};
 use settings::{needs_superuser, spelled};
 use std::collections::BTreeSet;
@@ -117,7 +117,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     set_options(session, &mut def, &create.options).await?;
     check_determined(&def)?;
     def.stored = Box::pin(standard_body::bind(session, &def, create.body_form)).await?;
-    def.is_quoted = def.stored.is_none() && catalog.cluster_version() >= proto::version::WIRE.current;
+    def.is_quoted = def.stored.is_none() && catalog.allows(Gate::BoundBodies);
     if let Some(replaced) = &replaced {
         check_replaceable(&catalog, replaced, &def)?;
         Box::pin(keep_aggregates(session, replaced, &def)).await?;

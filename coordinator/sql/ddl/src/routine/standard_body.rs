@@ -4,7 +4,7 @@
 use super::function_signature::invalid;
 use super::routines;
 use crate::{Context, definition};
-use catalog::{CatalogState, FunctionDef, temporary};
+use catalog::{CatalogState, FunctionDef, Gate, temporary};
 use proto::{Error, Result};
 use syntax::ast::BodyForm;
 use tree::{Dependencies, StoredBody};
@@ -24,7 +24,7 @@ pub(super) async fn bind(session: &mut dyn Context, def: &FunctionDef, form: Bod
         return Err(invalid("SQL function with unquoted function body cannot have polymorphic arguments".to_owned()));
     }
     let catalog = session.catalog().await;
-    catalog.check_version(proto::version::WIRE.current, "a body with BEGIN ATOMIC or RETURN")?;
+    catalog.require(Gate::BoundBodies, "a body with BEGIN ATOMIC or RETURN")?;
     let routine = routines::declared(&catalog.current_function(&std::sync::Arc::new(def.clone())));
     let rows_of = def.arguments.iter().map(|argument| argument.row_of).collect::<Vec<_>>();
     let written = syntax::parse(&def.body).map_err(Error::without_location)?;

@@ -5,7 +5,7 @@ use super::{cron, postgis};
 use crate::Context;
 use crate::errors::{duplicate_object, no_privilege, no_schema, not_allowed, undefined_object};
 use crate::lookup::skip_or;
-use catalog::{CatalogChange, CatalogState, Right, Tag, errors, temporary};
+use catalog::{CatalogChange, CatalogState, Gate, Right, Tag, errors, temporary};
 use pgcatalog::extensions::{AVAILABLE, served_part};
 use pgcatalog::is_system_schema;
 use proto::{Error, Result};
@@ -89,7 +89,7 @@ async fn install(session: &mut dyn Context, name: &str, schema: &str) -> Result<
 
 /// The previous release would not keep an owner, so until an upgrade is finalized all extensions are the superusers'.
 fn recorded_owner(catalog: &CatalogState, role: &str) -> Option<String> {
-    let is_kept = catalog.cluster_version() >= proto::version::WIRE.current;
+    let is_kept = catalog.allows(Gate::ExtensionOwners);
     (is_kept && !catalog.is_superuser(role)).then(|| role.to_owned())
 }
 

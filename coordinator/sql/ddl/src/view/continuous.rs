@@ -10,7 +10,7 @@ use crate::hypertable::options::{OptionKey, TimescaleOptions};
 use crate::{Context, Upkeep};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, Relation, Tag, ViewDef, temporary};
-use continuous::finished::{self, FINISHED_VERSION};
+use continuous::finished;
 use continuous::{Calls, Cause, Partials, Refresh, put, with_imported_columns, with_value_columns};
 use definitions::continuous::{ContinuousDef, Coverage, Finished, Shape};
 use definitions::view::ViewQuery;
@@ -308,10 +308,6 @@ pub(crate) async fn make(
     let time_zone = offset_zone::of(&catalog, definition, options.time_zone.as_ref().unwrap_or(&session_zone))?;
     let (layout, finished) = stored_form(session, &catalog, definition, source.id(), time_zone.as_deref()).await?;
     offset_zone::check_storable(&catalog, &layout.bucket)?;
-    if layout.has_complex_arrays() {
-        const COMPLEX_ARRAYS_VERSION: u32 = 25;
-        catalog.check_version(COMPLEX_ARRAYS_VERSION, "a continuous aggregate that stores arrays or intervals")?;
-    }
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
@@ -419,11 +415,6 @@ async fn stored_form(
         }
         return Ok((layout, None));
     };
-    let check_version =
-        || catalog.check_version(FINISHED_VERSION, "a continuous aggregate with functions that are not immutable");
-    if calls.has_mutable_routine {
-        check_version()?;
-    }
     let (former, bucket_column) = (catalog.aggregates().get(&view.id), shape.bucket_column);
     let mut obstacle = None;
     if former.is_none_or(|former| former.has_states()) && !Calls::per_row(catalog, &shape).is_mutable() {
@@ -438,7 +429,6 @@ async fn stored_form(
         }
     }
     let layout = Layout::of_buckets(view.id, source, zone, &context)?;
-    check_version()?;
     // Whoever calls a function that is declared mutable expects this.
     if let Some(obstacle) = obstacle.filter(|_| !calls.is_mutable()) {
         session.notice(keeps_values(view, obstacle));

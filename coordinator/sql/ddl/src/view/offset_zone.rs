@@ -1,9 +1,8 @@
 //! The zone in which a continuous aggregate counts the days and months of the offsets of `time_bucket`.
 
-use catalog::{CatalogState, ViewDef};
+use catalog::{CatalogState, Gate, ViewDef};
 use definitions::continuous::{Bucket, WallClock};
 use proto::Result;
-use proto::version::WIRE;
 use tree::{Constant, Expr, ExprKind};
 use types::{PgType, TimeZone};
 
@@ -20,7 +19,7 @@ pub(super) fn of(catalog: &CatalogState, view: &ViewDef, session_zone: &str) -> 
     if known.is_some() || !is_needed {
         return Ok(known);
     }
-    catalog.check_version(WIRE.current, FEATURE)?;
+    catalog.require(Gate::CalendarOffsets, FEATURE)?;
     TimeZone::of_session(session_zone)?;
     // Earlier releases gave each day 24 hours, and the buckets that they have stored must stay.
     let is_in_utc = former.is_some_and(|it| it.bucket.offset != 0 && matches!(it.bucket.clock, WallClock::Zone(_)));
@@ -30,7 +29,7 @@ pub(super) fn of(catalog: &CatalogState, view: &ViewDef, session_zone: &str) -> 
 /// # Errors
 /// `55000` for a bucket that the previous release would misread, before the upgrade is finalized.
 pub(super) fn check_storable(catalog: &CatalogState, bucket: &Bucket) -> Result<()> {
-    if bucket.calendar.is_some() { catalog.check_version(WIRE.current, FEATURE) } else { Ok(()) }
+    if bucket.calendar.is_some() { catalog.require(Gate::CalendarOffsets, FEATURE) } else { Ok(()) }
 }
 
 fn follows_session(expr: &Expr) -> bool {

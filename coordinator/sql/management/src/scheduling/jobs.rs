@@ -5,7 +5,7 @@ use super::{backups, rules};
 use crate::arguments::{Arguments, void};
 use crate::host::{Host, wait};
 use crate::value::{instant, interval, span};
-use catalog::{Action, Age, CHUNKS_MAX_OPTION, Call, CatalogChange, Job, Span};
+use catalog::{Action, Age, CHUNKS_MAX_OPTION, Call, CatalogChange, Gate, Job, Span};
 use continuous::Commits;
 use ddl::errors::{invalid_value, no_privilege, undefined_object};
 use ddl::{Upkeep, check_interval};
@@ -136,7 +136,7 @@ pub fn pause(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "alter")?;
     let cause = args.text("paused_by").filter(|cause| (1..=CAUSE_BYTES_MAX).contains(&cause.len()));
     let cause = cause.ok_or_else(|| invalid_value(format!("paused_by must have 1 to {CAUSE_BYTES_MAX} bytes")))?;
-    let paused = host.catalog().paused(&job, cause);
+    let paused = job.paused(cause);
     host.change(CatalogChange::AlterJob(paused))?;
     Ok(vec![void()])
 }
@@ -317,7 +317,7 @@ fn object(config: &str) -> Result<serde_json::Map<String, serde_json::Value>> {
 /// Migrations call this before they change what a job uses.
 pub fn stop_workers(host: &mut Host<'_>, _: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("stop background workers")?;
-    host.session.cluster().catalog().check_version(proto::version::WIRE.current, "stopping background workers")?;
+    host.session.cluster().catalog().require(Gate::StoppedWorkers, "stopping background workers")?;
     set_stopped(host, true)
 }
 

@@ -174,7 +174,7 @@ pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
     Ok(vec![row])
 }
 
-/// The previous release gives a space column only to a table without chunks. Until the upgrade is finalized, the rows are placed again.
+/// Chunks that have all slots stay as they are. If there are others, the rows are placed again.
 fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable, space: SpaceDimension) -> Result<()> {
     let (compressed, keeps_chunks) = (hypertable.compression.is_some(), host.catalog().chunks_fit_any_space(table.id));
     let space = Some(SpaceDimension { is_late: keeps_chunks && !host.is_empty(table), ..space });
@@ -187,7 +187,9 @@ fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable, space
         if compressed || session.catalog().await.aggregates_over(table.id).next().is_some() {
             let what =
                 "a first space dimension for a hypertable that has rows, and compression or continuous aggregates";
-            return Err(Error::unsupported(what).hint("Call seriatim.finalize_upgrade() first."));
+            return Err(
+                Error::unsupported(what).hint("Create a new hypertable with both dimensions, and copy the rows.")
+            );
         }
         session.rewrite_table(table, &[], vec![change]).await
     })

@@ -3,7 +3,7 @@
 use crate::query;
 use crate::session::Session;
 use crate::state::TransactionState;
-use catalog::CatalogChange;
+use catalog::{CatalogChange, Gate};
 use cluster::locks::Mode;
 use continuous::{Partials, finished};
 use definitions::TableDef;
@@ -33,10 +33,7 @@ pub async fn refill(
             || aggregate.coverage.kept_from.is_some()
     };
     if catalog.aggregates_over(table.id).any(would_lose) {
-        catalog.check_version(
-            proto::version::WIRE.current,
-            "rewriting a hypertable whose continuous aggregates have history",
-        )?;
+        catalog.require(Gate::AggregateHistory, "rewriting a hypertable whose continuous aggregates have history")?;
     }
     // The truncation makes all buckets stale, which would give finished rows today's values. They get their coverage back.
     let mut kept = Vec::new();

@@ -35,10 +35,6 @@ impl binder::Catalog for StatementRelations {
         }
     }
 
-    fn stores_collations(&self) -> bool {
-        self.catalog.stores_collations()
-    }
-
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
         let role = self.host.system.current_user();
         catalog::search_path::find_type(&self.catalog, (&role, &self.database), &self.search_path, schema, name)

@@ -59,7 +59,7 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
         BackupStmt::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
         BackupStmt::Sequence => {
             let commit = cluster.restored_commit(restorer)?;
-            let commit = commit.filter(|_| session.txn.shortcuts().takes_always(Shortcut::RestoredSegments));
+            let commit = session.txn.shortcuts().takes_always(Shortcut::RestoredSegments).then_some(commit);
             Ok(message(commit.map(|commit| commit.0.to_string()).unwrap_or_default().into_bytes()))
         }
         BackupStmt::Segments => {

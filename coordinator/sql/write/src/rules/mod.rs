@@ -14,7 +14,7 @@ use crate::rules::partitions::PartitionRules;
 use crate::rules::pending_keys::{KeyEvent, PendingKeys, columns_of, new_keys};
 use crate::triggers::{Fired, Triggers, needs_session};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use catalog::{CatalogState, FunctionDef};
+use catalog::{CatalogState, FunctionDef, Gate};
 use definitions::{ColumnSource, Constraint, Demand, SettingsKey, Stage, TableDef};
 use gateway::ingest::check_nulls;
 use parking_lot::Mutex;
@@ -91,7 +91,7 @@ impl RowRules {
                 triggers.push((at, ddl::routines::existing(&*session.catalog().await, trigger.function)?));
             }
         }
-        let has_former_case = !session.cluster().catalog().has_simple_case();
+        let has_former_case = !session.cluster().catalog().allows(Gate::SimpleCase);
         let inputs = Inputs { settings: session.settings().key(Stage::Binding), has_former_case, triggers };
         let is_same = |known: &&Arc<RowRules>| {
             (Arc::ptr_eq(&known.table, table) || known.table == *table)

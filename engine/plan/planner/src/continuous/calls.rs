@@ -130,7 +130,7 @@ fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
 }
 
 /// An array of arrays or of intervals.
-pub(super) fn is_complex_array(ty: &PgType) -> bool {
+fn is_complex_array(ty: &PgType) -> bool {
     matches!(ty, PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval))
 }
 

@@ -7,7 +7,7 @@
 //! `TableDef::layout` tells the keys from the states by their names.
 //! The table may have further columns for imported and finished rows. The layout of an aggregate without partials only tells its bucket.
 
-use super::calls::{StoredCall, is_complex_array, stored_type};
+use super::calls::{StoredCall, stored_type};
 use super::grouping::{Grouping, is_of_source};
 use super::immutable::is_immutable;
 use arrow::datatypes::{DataType, Fields};
@@ -54,11 +54,6 @@ impl Layout {
     /// The condition that a row of the table is a partial, and no imported or finished row.
     pub(super) fn is_partial(&self) -> Expr {
         ident(&self.columns[self.first_state()].0).is_not_null()
-    }
-
-    /// Whether the partials have arrays of arrays or of intervals. Release 0.4 cannot derive such a layout.
-    pub fn has_complex_arrays(&self) -> bool {
-        self.columns.iter().any(|(_, ty)| is_complex_array(ty))
     }
 
     /// Whether the partials of one are those of the other.

@@ -79,10 +79,6 @@ impl Catalog for Planner<'_> {
         self.scope.context.settings.default_collation
     }
 
-    fn stores_collations(&self) -> bool {
-        self.session().stores_collations()
-    }
-
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
         let (schema, name) = (schema.map(str::to_owned), name.to_owned());
         self.asked(format!("type {schema:?} {name}"), move |catalog| catalog.user_type(schema.as_deref(), &name))

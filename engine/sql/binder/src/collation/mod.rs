@@ -61,15 +61,6 @@ fn is_named_row(ty: &PgType) -> bool {
     matches!(ty.innermost().0, PgType::Row(_))
 }
 
-/// Removes the COLLATE clauses around the value that sort by bytes. They matter only beside the collation of a language.
-pub(crate) fn drop_bytewise_clauses(value: &mut Expr) {
-    while let Some((inner, name)) = value.as_collation_call(tree::COLLATE)
-        && Collation::named(name).is_some_and(|own| !own.is_linguistic())
-    {
-        *value = inner.clone();
-    }
-}
-
 impl Collations {
     pub fn new(variables: &Variables) -> Collations {
         let are_used = variables.domains.iter().any(|own| own.whole.is_some() || !own.collations.is_empty());
@@ -106,8 +97,7 @@ impl Collations {
 impl Binder<'_> {
     /// As [`crate::BoundQuery::collations`], once the query has its keys.
     pub(crate) fn collations_of_columns(&self, columns: &[Column]) -> Vec<Option<Collation>> {
-        let is_kept = |own: &Collation| own.is_linguistic() || self.environment.catalog.stores_collations();
-        columns.iter().map(|column| self.collations.of(column.id).stored().filter(is_kept)).collect()
+        columns.iter().map(|column| self.collations.of(column.id).stored()).collect()
     }
 
     /// A routine's result has the collations of the table whose rows it returns, or those of its domains. For a single value, the

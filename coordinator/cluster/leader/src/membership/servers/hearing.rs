@@ -128,7 +128,7 @@ impl Coordinator {
         let number = catalog.free_server_number()?;
         tracing::info!(server = number, address, "a server joins");
         let nodes = has_data.then(|| node_of_member(number)).into_iter().collect();
-        let (joined_us, zone) = (Some(self.clock.now_us()), zone.filter(|_| catalog.stores_zones()));
+        let joined_us = Some(self.clock.now_us());
         let server = ServerDef { number, address, nodes, joined_us, zone, ..ServerDef::default() };
         sequencer.change(vec![CatalogChange::Server(ServerChange::Add(server, incarnation))]).await?;
         Ok(number)

@@ -198,7 +198,7 @@ async fn follow(sequencer: &Arc<Sequencer>, heard: Heard) -> Result<()> {
     }
     // The zone comes before the node, so that no chunk is placed there without it.
     let zone = heard.announcement.zone;
-    if listed.zone != zone && catalog.stores_zones() {
+    if listed.zone != zone {
         tracing::info!(server = number, ?zone, "a server has a new zone");
         change(sequencer, ServerChange::SetZone { number, zone }).await?;
     }

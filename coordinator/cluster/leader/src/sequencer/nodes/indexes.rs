@@ -5,12 +5,9 @@ use catalog::CatalogState;
 use definitions::{ChunkDef, TableDef};
 use futures::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
-use proto::{ColumnId, IndexKey, IndexList, IndexTerms, NodeChunks, NodeName, ReplicaId, TableId};
+use proto::{ColumnId, IndexKey, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Earlier nodes cannot read a list that names an index of labels.
-const LABELS_VERSION: u32 = 25;
 
 /// What a node has acknowledged: in which generation of its link, and as of which catalog.
 type Told = BTreeMap<NodeName, (u64, Arc<CatalogState>)>;
@@ -25,11 +22,10 @@ impl Sequencer {
             for link in sequencer.nodes.all() {
                 let Some(generation) = link.generation() else { continue };
                 let known = before.remove(link.name());
-                let known =
-                    known.filter(|(of, seen)| *of == generation && seen.cluster_version() == catalog.cluster_version());
+                let known = known.filter(|(of, _)| *of == generation);
                 let is_partial = known.is_some();
                 let seen = known.map_or_else(|| Arc::new(CatalogState::new(sequencer.id)), |(_, seen)| seen);
-                let tables = changes_for(&catalog, &seen, link.name(), |table| keys_of(&catalog, table));
+                let tables = changes_for(&catalog, &seen, link.name(), |table| table.index_keys(None));
                 let orders = changes_for(&catalog, &seen, link.name(), order_of);
                 let is_news = !(is_partial && tables.is_empty() && orders.is_empty());
                 let list = is_news.then_some(IndexList { version, tables, orders, is_partial });
@@ -43,12 +39,6 @@ impl Sequencer {
             async move { drop(join_all(calls).await) }
         });
     }
-}
-
-fn keys_of(catalog: &CatalogState, table: &TableDef) -> Vec<IndexKey> {
-    let mut keys = table.index_keys(None);
-    keys.retain(|key| key.terms != IndexTerms::Labels || catalog.cluster_version() >= LABELS_VERSION);
-    keys
 }
 
 /// The rows of a plain table stay in the order in which they were sealed.

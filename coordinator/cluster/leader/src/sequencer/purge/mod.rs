@@ -24,11 +24,10 @@ mod survey;
 
 use crate::sequencer::Sequencer;
 use crate::sequencer::log::{Purges, Record, Round};
-use catalog::ChunkKey;
+use catalog::{ChunkKey, Gate};
 use cluster::admin::Deletions;
 use cluster::runtime::{sleep, timeout};
 use pass::Limits;
-use proto::version::WIRE;
 use proto::{CommitSeq, Result, TableId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +65,7 @@ impl Sequencer {
     /// Begins a round or goes on with one, if that is due.
     async fn run_round(self: &Arc<Self>, interval: Duration) -> Result<()> {
         let catalog = self.catalog();
-        if catalog.cluster_version() < WIRE.current || catalog.is_restoring() {
+        if !catalog.allows(Gate::Purges) || catalog.is_restoring() {
             return Ok(());
         }
         let kept_from = self.history.lock().horizon();
@@ -142,7 +141,7 @@ impl Sequencer {
             let mut tip = self.tip.lock();
             let mut purges = tip.purges.clone();
             change(&mut purges);
-            if purges == tip.purges || tip.catalog.cluster_version() < WIRE.current {
+            if purges == tip.purges || !tip.catalog.allows(Gate::Purges) {
                 return Ok(());
             }
             let record = Record::Purges(purges);

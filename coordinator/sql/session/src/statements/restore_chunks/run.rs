@@ -3,7 +3,7 @@
 use crate::session::Session;
 use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use catalog::{Action, CatalogChange, CatalogState, ChunkMove, ChunkRestore, Tag};
+use catalog::{Action, CatalogChange, CatalogState, ChunkMove, ChunkRestore, Gate, Tag};
 use cluster::locks::Mode;
 use continuous::{Cause, Commits, Partials, Refresh};
 use ddl::Context;
@@ -150,7 +150,7 @@ impl Run {
         let table = &self.plan.table;
         for job in catalog.jobs_with(Tag::Uses(table.id.0)) {
             if job.scheduled && matches!(job.action, Action::Retention(_)) {
-                changes.push(CatalogChange::AlterJob(catalog.paused(job, "a restore")));
+                changes.push(CatalogChange::AlterJob(job.paused("a restore")));
                 notes.push(catalog.pause_note(job));
             }
         }
@@ -197,7 +197,7 @@ impl Run {
             notes.push(format!("{} rows were left out, because later rows have their keys", self.conflicts_count));
         }
         // Conversions of columns are counted only since release 0.5, so the plan could not check for earlier ones.
-        if plan.steps.iter().any(|step| !step.chunks.is_empty() && !step.then.records_gaps()) {
+        if plan.steps.iter().any(|step| !step.chunks.is_empty() && !step.then.allows(Gate::Gaps)) {
             let note = "some rows are from before the upgrade to 0.5 was finalized; check their values if ALTER TABLE or \
                         ALTER TYPE converted or filled a column between their drop or backup and that moment";
             notes.push(note.to_owned());

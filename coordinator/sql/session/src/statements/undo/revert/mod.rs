@@ -9,13 +9,12 @@ use super::queries::{Commit, name_of};
 use super::{rows, run, table_of};
 use crate::session::Session;
 use crate::statements::restore_chunks::undo_drops_of;
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Gate};
 use cluster::locks::Mode;
 use ddl::Context;
 use ddl::errors::{invalid_value, wrong_state};
 use definitions::{Firing, TableDef};
 use past::Past;
-use proto::version::WIRE;
 use proto::{Error, Lsn, Result, SqlState, TableId};
 use service::Notice;
 use std::sync::Arc;
@@ -101,7 +100,7 @@ async fn revert_table(
             .hint("Use seriatim.restore_chunks, and copy rows back from FOR SYSTEM_TIME CHANGES SINCE."));
     }
     // A revert without its mark counts as any other change, which only makes later reverts refuse more.
-    if catalog.check_version(WIRE.current, "marking a revert").is_ok() {
+    if catalog.allows(Gate::RevertMarks) {
         session.txn.change(CatalogChange::MarkRevert { table: table.id, position }).await?;
     }
     let summary = format!("{inserted} rows inserted, {updated} updated, {deleted} deleted");
@@ -164,7 +163,7 @@ fn check_unconverted(then: &CatalogState, now: &CatalogState, table: &TableDef, 
         Some(column) => {
             format!("column \"{}\" has been converted or filled by commit {position} or since", column.name)
         }
-        None if !then.records_gaps() => {
+        None if !then.allows(Gate::Gaps) => {
             format!("cannot revert commit {position}, because the upgrade to 0.5 was not finalized then")
         }
         None => return Ok(()),

@@ -1,0 +1,86 @@
+//! The one list of what must wait until an upgrade is finalized, because the release before it would misread the result.
+//!
+//! After a release, delete the gates that it has opened, with the code for their closed state. A gate stays only if directories or
+//! backups of a release that had it closed are treated differently.
+
+use crate::CatalogState;
+use proto::version::{WIRE, additions_read_by};
+use proto::{Error, Result, SqlState};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A feature that a cluster has only from some wire version on.
+#[derive(Debug, Clone, Copy)]
+pub enum Gate {
+    /// The case of letters changes one letter at a time. Keys and partials that were computed otherwise have been replaced.
+    SimpleCase,
+    /// The catalog records dropped chunks and converted columns.
+    Gaps,
+    /// Continuous aggregates record the periods that are history, and leave out the rows of those periods.
+    AggregateHistory,
+    /// The buckets of a continuous aggregate can have an offset of days or months.
+    CalendarOffsets,
+    /// Deleted values are removed from the files in rounds, or by `VACUUM FULL`.
+    Purges,
+    /// Commits record what a publication that sends only some kinds of change must know about their writes.
+    PublishedActions,
+    /// A privilege can be revoked from the owner of its object.
+    OwnerPrivileges,
+    /// A routine's body with `BEGIN ATOMIC` or `RETURN` is stored as a bound tree.
+    BoundBodies,
+    /// Extensions have owners.
+    ExtensionOwners,
+    /// The background workers of a database can be stopped.
+    StoppedWorkers,
+    /// A revert is told from other changes of its table.
+    RevertMarks,
+}
+
+impl Gate {
+    /// The first cluster version that has it.
+    pub(crate) const fn version(self) -> u32 {
+        match self {
+            Gate::SimpleCase => 24,
+            Gate::Gaps => 25,
+            Gate::AggregateHistory
+            | Gate::CalendarOffsets
+            | Gate::Purges
+            | Gate::PublishedActions
+            | Gate::OwnerPrivileges
+            | Gate::BoundBodies
+            | Gate::ExtensionOwners
+            | Gate::StoppedWorkers
+            | Gate::RevertMarks => 26,
+        }
+    }
+}
+
+impl CatalogState {
+    /// Whether the gate is open. This goes by the version that was last finalized, which is older than [`Self::cluster_version`]
+    /// after an upgrade that skips a release, and in the catalog of an old backup.
+    pub fn allows(&self, gate: Gate) -> bool {
+        self.cluster_version >= gate.version()
+    }
+
+    /// # Errors
+    /// `55000` while the gate is closed. The message begins with `what`.
+    pub fn require(&self, gate: Gate, what: &str) -> Result<()> {
+        if self.allows(gate) { Ok(()) } else { Err(not_finalized(what)) }
+    }
+
+    /// # Errors
+    /// `55000` if the previous release may still come back, and lacks a type or a function that the change would store.
+    pub fn check_readable<T: Serialize + DeserializeOwned>(&self, change: &T) -> Result<()> {
+        if self.cluster_version() >= WIRE.current {
+            return Ok(());
+        }
+        let additions = additions_read_by(|| drop(serde_json::to_value(change).and_then(serde_json::from_value::<T>)));
+        additions.first().map_or(Ok(()), |name| Err(not_finalized(&format!("a definition that uses {name}"))))
+    }
+}
+
+/// The error for `what`, which has to wait until the upgrade is finalized.
+pub fn not_finalized(what: &str) -> Error {
+    let text = format!("{what} is not possible before the upgrade is finalized");
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).hint("Call seriatim.finalize_upgrade().")
+}
