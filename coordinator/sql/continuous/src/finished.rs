@@ -2,7 +2,7 @@
 //! how a refresh writes them. The caller has locked [`views_to_lock`], unless a function says otherwise.
 
 use crate::imported::stored;
-use crate::retention::check_states_droppable;
+use crate::open_bucket::check_states_droppable;
 use crate::{Calls, Host, Partials, put, with_value_columns};
 use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};

@@ -1,6 +1,5 @@
 //! What the upkeep of aggregates asks of the session that runs it.
 
-use crate::Refresh;
 use catalog::{CatalogChange, CatalogState, ChunkKey};
 use cluster::locks::Mode;
 use definitions::TableDef;
@@ -8,7 +7,7 @@ use definitions::continuous::ContinuousDef;
 use futures::future::BoxFuture;
 use gateway::{Cluster, Transaction};
 use planner::{Bindable, Engine, QueryContext};
-use proto::{Result, TableId};
+use proto::{Result, TableId, TimeRanges};
 use service::{Notice, RowStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,8 +56,8 @@ pub trait Host: Send + 'static {
     /// The present in the units of the table's time column. An integer column has a function for that, which runs as the table's owner.
     fn now_of<'a>(&'a mut self, table: &'a TableDef) -> BoxFuture<'a, Result<i64>>;
 
-    /// Runs the steps of a refresh, each on a new snapshot, and repeats one that has lost a node.
-    fn refresh(&mut self, refresh: Refresh, commits: Commits) -> BoxFuture<'_, Result<()>>;
+    /// Refreshes the window for the sake of other work. Each step has a new snapshot, and runs again if it loses a node.
+    fn refresh(&mut self, view: TableId, window: TimeRanges, commits: Commits) -> BoxFuture<'_, Result<()>>;
 }
 
 /// Whether long work may commit what it has done so far.

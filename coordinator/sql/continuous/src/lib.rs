@@ -7,7 +7,7 @@
 //! | Statement | File |
 //! |---|---|
 //! | A refresh, by hand or by a policy | `refresh`, with `series_refresh` where few series have changed, and `comparison` where none may have |
-//! | `drop_chunks` and retention | `retention` |
+//! | `drop_chunks` and retention | `retention`, with `open_bucket` for the chunks that must stay for now |
 //! | `DELETE` and `TRUNCATE` of the hypertable | `removal` |
 //! | `DELETE` and `TRUNCATE` of the aggregate | [`erase`] |
 //! | `import_buckets` | `imported` |
@@ -28,6 +28,7 @@ pub mod erase;
 pub mod finished;
 mod host;
 mod imported;
+mod open_bucket;
 mod partials;
 mod policies;
 mod refresh;
@@ -39,9 +40,10 @@ mod value_columns;
 pub use calls::Calls;
 pub use host::{Commits, Host, put};
 pub use imported::{ImportBuckets, import_buckets};
+pub use open_bucket::droppable;
 pub use partials::Partials;
 pub use policies::window_of;
 pub use refresh::{Cause, Refresh};
 pub use removal::{Removal, truncate_source, uncounted_notices};
-pub use retention::{Dropping, droppable, lock_of_drop};
+pub use retention::{Dropping, lock_of_drop};
 pub use value_columns::{with_imported_columns, with_value_columns};

@@ -4,7 +4,7 @@
 //! A live aggregate shows afterwards what it showed before. One that keeps its refreshes first gets the buckets that it has never
 //! stored, and those that a policy still owes. Its other buckets stay as they are, even if their rows have changed.
 //!
-//! `loss` says what happens when those rows cannot be read, and `open_bucket` which chunks must stay for now.
+//! `loss` says what happens when those rows cannot be read.
 //!
 //! Doubtful cases
 //! - A late row arrives after the partials were computed. They are computed again under a lock, or the commit is refused.
@@ -12,10 +12,6 @@
 //! - This server's clock is far ahead of the others. Callers that drop by age refuse to run (`Mirror::check_clock`).
 
 mod loss;
-mod open_bucket;
-
-pub(crate) use open_bucket::check_states_droppable;
-pub use open_bucket::droppable;
 
 use crate::{Cause, Commits, Host, Partials, Refresh, finished, policies};
 use catalog::{CatalogChange, CatalogState, Tag};
@@ -164,7 +160,7 @@ impl Dropping<'_> {
                     window = due(session, aggregate.view, &window).await?;
                 }
                 ask_for_reserve(session).await;
-                session.refresh(Refresh::new(aggregate.view, window, Cause::Upkeep), commits).await?;
+                session.refresh(aggregate.view, window, commits).await?;
             }
         }
         Partials::lock(session, &views).await?;

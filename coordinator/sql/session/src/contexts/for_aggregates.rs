@@ -5,13 +5,13 @@ use crate::session::Session;
 use crate::state::SharedTransaction;
 use catalog::{CatalogChange, CatalogState};
 use cluster::locks::Mode;
-use continuous::{Commits, Refresh};
+use continuous::{Cause, Commits, Refresh};
 use ddl::Context;
 use definitions::TableDef;
 use futures::future::BoxFuture;
 use gateway::Cluster;
 use planner::{Bindable, Engine, QueryContext};
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use service::{Notice, RowStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,7 +92,7 @@ impl continuous::Host for Session {
         })
     }
 
-    fn refresh(&mut self, refresh: Refresh, commits: Commits) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.refresh_aggregate(refresh, commits))
+    fn refresh(&mut self, view: TableId, window: TimeRanges, commits: Commits) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.refresh_aggregate(Refresh::new(view, window, Cause::Upkeep), commits))
     }
 }
