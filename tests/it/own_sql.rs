@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-const FOLDERS: [&str; 2] = ["coordinator/cli/bin", "coordinator/cli/tools/src"];
+const FOLDERS: [&str; 2] = ["coordinator/cli/program/src", "coordinator/cli/tools/src"];
 /// Their SQL is shown to users as an example.
 const EXAMPLES: [&str; 2] = ["demo/tutorial.rs", "demo/wind_farm.rs"];
 /// Forms of the grammar, which only look like calls.

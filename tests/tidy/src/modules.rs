@@ -13,7 +13,7 @@ type Imports<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 /// Each folder is checked by itself, and a folder inside it counts as one module.
 pub fn cycles(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    for root in tree.crates().map(|known| format!("{}src/", known.folder)).chain(["coordinator/cli/bin/".to_owned()]) {
+    for root in tree.crates().map(|known| format!("{}src/", known.folder)) {
         let files = tree.rust().filter(|file| file.is_under(&root) && !file.is_test());
         let modules = files.map(|file| (module_of(&file.path[root.len()..]), paths_in(file))).collect();
         for (folder, imports) in imports_by_folder(&modules) {

@@ -3,8 +3,8 @@
 use crate::sources::{Crate, Tree};
 use std::collections::BTreeSet;
 
-/// It has no code, and only turns on features. All tests depend on it.
-const FEATURES: &str = "unified-features";
+/// These may depend on everything. The first has no code and only turns on features, and the second joins all the parts.
+const EXEMPT: [&str; 2] = ["unified-features", "program"];
 
 /// The crates on the left never depend on those on the right, directly or through another of ours. Their tests may.
 /// A name that ends with `/` stands for all crates in that folder.
@@ -43,7 +43,7 @@ const CONFINED: &[(&str, &str)] = &[
 ];
 
 pub fn forbidden_edges(tree: &Tree) -> Vec<String> {
-    let crates = tree.crates().filter(|known| known.name != FEATURES).collect::<Vec<_>>();
+    let crates = tree.crates().filter(|known| !EXEMPT.contains(&known.name)).collect::<Vec<_>>();
     let mut edges = BTreeSet::new();
     for (users, forbidden) in FORBIDDEN {
         for user in named(users, &crates) {

@@ -27,7 +27,7 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(50);
 
 /// A distributed time-series database: hypertables over several plain machines, SQL through Postgres clients.
 #[derive(Parser)]
-#[command(version = proto::version::build(), max_term_width = 110)]
+#[command(name = "seriatim", version = proto::version::build(), max_term_width = 110)]
 pub struct Args {
     /// What to log, to stderr: `error`, `warn`, `info`, `debug`, or per module as `info,storage=debug`
     #[arg(long, global = true, help_heading = GLOBAL, default_value = "info", env = "SERIATIM_LOG")]

@@ -2,22 +2,19 @@
 //! Every rule is an entry of `RULES`; its failures say where, and why the rule exists.
 //!
 //! It is not a linter: what clippy or rustfmt can say is left to them.
+//!
+//! Invariants
+//! - It depends on no other crate, so it runs within seconds of any edit.
 
+#![cfg(test)]
 #![allow(clippy::unwrap_used, reason = "all of this is test code")]
 
-#[path = "tidy/classes.rs"]
 mod classes;
-#[path = "tidy/dependencies.rs"]
 mod dependencies;
-#[path = "tidy/modules.rs"]
 mod modules;
-#[path = "tidy/refusals.rs"]
 mod refusals;
-#[path = "tidy/rewrites.rs"]
 mod rewrites;
-#[path = "tidy/sources.rs"]
 mod sources;
-#[path = "tidy/words.rs"]
 mod words;
 
 use sources::Tree;
@@ -102,7 +99,7 @@ const RULES: &[Rule] = &[
 
 #[test]
 fn the_house_is_tidy() {
-    let tree = Tree::read(Path::new(env!("CARGO_MANIFEST_DIR")));
+    let tree = Tree::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
     long_files(&tree);
     let mut failures = Vec::new();
     for rule in RULES {

@@ -17,6 +17,7 @@ const HOMES: &[Home] = &[
             "storage/vfs/",
             "proto/src/failpoint/marks.rs",
             "coordinator/cli/bin/",
+            "coordinator/cli/program/",
             "coordinator/cli/sniffer/",
             "coordinator/cli/tools/",
             "engine/run/resources/src/spill.rs",
@@ -49,7 +50,7 @@ const HOMES: &[Home] = &[
     },
     Home { words: &["pgwire::"], homes: &["coordinator/protocols/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
-    Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/cli/bin/"] },
+    Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/cli/program/"] },
 ];
 
 /// Tests and `bench` are outside: they look at the system from the world's side.
