@@ -10,7 +10,7 @@ use crate::errors::{no_relation, undefined_object};
 use crate::lookup::{column_of, owned, skip_or, table_with};
 use crate::names::{checked_name, default_name, is_taken, name_of};
 use binder::Definition;
-use catalog::{CatalogChange, CatalogState};
+use catalog::CatalogChange;
 use definitions::{IndexDef, IndexItem, KeyKind, Sorting, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;

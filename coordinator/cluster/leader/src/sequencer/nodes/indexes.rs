@@ -5,7 +5,7 @@ use catalog::CatalogState;
 use definitions::{ChunkDef, TableDef};
 use futures::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
-use proto::{ColumnId, IndexKey, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
+use proto::{ColumnId, IndexList, NodeChunks, NodeName, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
