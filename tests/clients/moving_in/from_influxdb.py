@@ -68,7 +68,9 @@ class FromInflux(unittest.TestCase):
         self.write(f'm v="on",w=true,n=1i {ns(2 * 86400)}\nm v="off",w=false,n=2i {ns(1)}')
         self.assertIn("9 values read, 9 stored", self.db.run(self.url))
         rows = self.db.sql("SELECT v, v_text, w, w_boolean, n FROM m ORDER BY time")
-        self.assertEqual(rows, [(1.5, None, "a", None, 0.5), (None, "off", None, False, 2), (None, "on", None, True, 1)])
+        self.assertEqual(
+            rows, [(1.5, None, "a", None, 0.5), (None, "off", None, False, 2), (None, "on", None, True, 1)]
+        )
         self.write(f"m n=9007199254740993i {ns(2 * 86400 + 1)}\nm n=9007199254740993i {ns(2)}")
         self.assertIn("left out 1 values: m: floats and large", self.db.run(self.url, "--until=2024-01-02", code=1))
 
