@@ -69,14 +69,11 @@ impl Removal {
     /// Notes that rows at these times are going to be deleted.
     pub fn note(&mut self, times: &[i64]) {
         for own in &mut self.guarded {
-            let unknown = own.old.without(&own.buckets);
-            let mut is_unknown = unknown.lookup();
-            let mut times = times.iter().copied().filter(|time| is_unknown(*time)).collect::<Vec<_>>();
-            times.sort_unstable();
+            let times = own.new_times(times);
             let (mut found, mut end) = (Vec::new(), i64::MIN);
             for time in times {
                 if time >= end {
-                    let buckets = own.buckets_around(&TimeRanges::between(time, time + 1));
+                    let buckets = own.aggregate.bucket.buckets_around(&TimeRanges::between(time, time + 1));
                     found.extend(buckets.iter());
                     end = found.last().map_or(end, TimeRange::end);
                 }
@@ -113,8 +110,32 @@ impl Removal {
 }
 
 impl Guarded {
-    fn buckets_around(&self, times: &TimeRanges) -> TimeRanges {
-        self.aggregate.bucket.buckets_around(&self.aggregate.spans_of(times))
+    /// The times in the aggregate's source of those rows that would add a bucket, in order.
+    fn new_times(&self, times: &[i64]) -> Vec<i64> {
+        let (mut is_old, mut is_known) = (self.old.lookup(), self.buckets.lookup());
+        let old = times.iter().copied().filter(|time| is_old(*time)).map(self.aggregate.source_time());
+        let mut new = old.filter(|time| !is_known(*time)).collect::<Vec<_>>();
+        new.sort_unstable();
+        new
+    }
+
+    /// The buckets in which the old rows of the hypertable count.
+    async fn buckets_of_old_rows(&self, session: &mut dyn Host, catalog: &CatalogState) -> Result<TimeRanges> {
+        let aggregate = &self.aggregate;
+        // Only the aggregate on the hypertable itself can tell the rows before a policy's start from those after it.
+        let lowest = catalog.aggregates_below(aggregate).last().map(|lowest| lowest.view);
+        let old = self.old.intersection(catalog.chunks(aggregate.hypertable).times());
+        let partials = Partials::open(session, lowest.unwrap_or(aggregate.view)).await?;
+        let found = Box::pin(partials.buckets_of_rows(session, &old)).await?;
+        if lowest.is_none() {
+            return Ok(found);
+        }
+        let source_time = aggregate.source_time();
+        let times = found.iter().filter_map(|range| {
+            let ends = [range.start(), range.end() - 1].map(&source_time);
+            TimeRange::new(ends[0].min(ends[1]), ends[0].max(ends[1]).saturating_add(1))
+        });
+        Ok(aggregate.bucket.buckets_around(&times.collect()))
     }
 }
 
@@ -152,10 +173,7 @@ pub async fn truncate_source(session: &mut dyn Host, table: TableId) -> Result<(
     let catalog = session.catalog().await;
     let (mut removal, mut kept) = (Removal::of(session, &catalog, table).await?, BTreeMap::new());
     for own in &mut removal.guarded {
-        let old = own.old.intersection(catalog.chunks(table).times());
-        let partials = Partials::open(session, own.aggregate.view).await?;
-        own.buckets =
-            Box::pin(partials.buckets_of_rows(session, &own.aggregate.lower_starts(&old))).await?.coarsened(RANGES_MAX);
+        own.buckets = own.buckets_of_old_rows(session, &catalog).await?.coarsened(RANGES_MAX);
         kept.insert(own.aggregate.view, own.buckets.clone());
     }
     removal.keep_buckets(session).await?;

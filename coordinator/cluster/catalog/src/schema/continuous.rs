@@ -262,9 +262,14 @@ impl CatalogState {
         let views =
             self.aggregates_over(table).filter(|it| self.outlives_truncation(it)).map(|it| it.view).collect::<Vec<_>>();
         let times = self.chunks(table).times().clone();
-        self.edit_coverages(views, |aggregate| Coverage {
-            stale: aggregate.coverage.stale.union(&aggregate.spans_of(&times).without(&aggregate.closed_spans())),
-            ..aggregate.coverage.clone()
+        self.edit_coverages(views, |aggregate| {
+            let mut coverage = aggregate.coverage.clone();
+            let spans = aggregate.spans_of(&times).without(&aggregate.closed_spans());
+            // A chunk need not have rows in all its spans, and a bucket that has lost none must keep its prices.
+            if aggregate.finished.is_some() {
+                coverage.doubtful = coverage.doubtful.union(&spans.without(&coverage.stale));
+            }
+            Coverage { stale: coverage.stale.union(&spans), ..coverage }
         });
     }
 

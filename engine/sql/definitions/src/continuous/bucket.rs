@@ -137,7 +137,7 @@ impl Bucket {
     }
 
     /// A function from a time to what the call returns, which is the *label* of its bucket.
-    fn labels(&self) -> impl Fn(i64) -> Option<i64> {
+    pub(super) fn labels(&self) -> impl Fn(i64) -> Option<i64> {
         let (zone, shifted) = (self.zone(), Shifted::of(self));
         move |time| shifted.as_ref().map_or_else(|| self.start_at(zone, time), |shifted| shifted.label_at(time))
     }

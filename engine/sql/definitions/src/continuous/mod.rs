@@ -269,7 +269,13 @@ impl ContinuousDef {
         self.bucket.spans_around(&self.lower_starts(times))
     }
 
-    /// The times that rows of the hypertable at these times have in its source.
+    /// A function from the time of a hypertable's row to exactly the time that the row has in this aggregate's source.
+    pub fn source_time(&self) -> impl Fn(i64) -> i64 {
+        let labels = self.lower_buckets.iter().map(Bucket::labels).collect::<Vec<_>>();
+        move |time| labels.iter().fold(time, |time, label| label(time).unwrap_or(time))
+    }
+
+    /// At least the times that rows of the hypertable at these times have in its source.
     pub fn lower_starts(&self, times: &TimeRanges) -> TimeRanges {
         self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times))
     }
