@@ -177,6 +177,10 @@ pub async fn truncate_source(session: &mut dyn Host, table: TableId) -> Result<(
         kept.insert(own.aggregate.view, own.buckets.clone());
     }
     removal.keep_buckets(session).await?;
+    // What has changed since the last refresh is known only while the chunks exist.
+    for aggregate in catalog.aggregates_over(table).filter(|it| it.finished.is_some()).collect::<Vec<_>>() {
+        Partials::open(session, aggregate.view).await?.close(session).await?;
+    }
     session.change(CatalogChange::Truncate(table)).await?;
     let catalog = session.catalog().await;
     uncounted_notices(&catalog, &kept).into_iter().for_each(|notice| session.notice(notice));
