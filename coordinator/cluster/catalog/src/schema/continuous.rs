@@ -138,7 +138,10 @@ impl CatalogState {
             return Err(errors::changed_meanwhile("the continuous aggregate"));
         }
         let former = &self.aggregate(view)?.coverage;
-        let erased = former.irreplaceable().without(&coverage.irreplaceable()).intersection(&coverage.kept());
+        // A period can cease to be history within a span that still has the partials of dropped rows.
+        let ended = former.history.without(&coverage.history);
+        let erased = former.irreplaceable().without(&coverage.irreplaceable()).union(&ended);
+        let erased = erased.intersection(&coverage.kept());
         let imported = coverage.imported.buckets.without(&former.imported.buckets);
         self.edit_coverages([view], |_| coverage.clone());
         self.follow_history(view, erased.union(&imported));
