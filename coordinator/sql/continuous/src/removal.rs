@@ -126,16 +126,7 @@ impl Guarded {
         let lowest = catalog.aggregates_below(aggregate).last().map(|lowest| lowest.view);
         let old = self.old.intersection(catalog.chunks(aggregate.hypertable).times());
         let partials = Partials::open(session, lowest.unwrap_or(aggregate.view)).await?;
-        let found = Box::pin(partials.buckets_of_rows(session, &old)).await?;
-        if lowest.is_none() {
-            return Ok(found);
-        }
-        let source_time = aggregate.source_time();
-        let times = found.iter().filter_map(|range| {
-            let ends = [range.start(), range.end() - 1].map(&source_time);
-            TimeRange::new(ends[0].min(ends[1]), ends[0].max(ends[1]).saturating_add(1))
-        });
-        Ok(aggregate.bucket.buckets_around(&times.collect()))
+        Ok(aggregate.buckets_of(&Box::pin(partials.buckets_of_rows(session, &old)).await?))
     }
 }
 
@@ -143,8 +134,13 @@ impl Partials {
     /// Makes history of what the view shows in these buckets.
     async fn keep(&mut self, session: &mut dyn Host, buckets: &TimeRanges) -> Result<()> {
         let (bucket, known) = (self.aggregate.bucket.clone(), self.coverage.history.clone());
+        let mut wanted = buckets.without(&known);
+        if self.aggregate.keeps_refreshes() {
+            // An erased bucket may still have partials, which must not outlive its rows.
+            wanted = wanted.without(&self.never_stored(session, &wanted).await?);
+        }
         // Where the list would grow too long, the gaps between its periods become history too.
-        let mut added = known.union(buckets).coarsened(RANGES_MAX.max(known.iter().len())).without(&known);
+        let mut added = known.union(&wanted).coarsened(RANGES_MAX.max(known.iter().len())).without(&known);
         let stale = self.coverage.stale.intersection(&bucket.spans_around(&added));
         if self.aggregate.keeps_refreshes() {
             added = added.without(&self.never_stored(session, &stale).await?);

@@ -56,7 +56,7 @@ impl CatalogState {
 
     /// The buckets in which the aggregate's hypertable has a chunk.
     pub fn buckets_with_chunks(&self, aggregate: &ContinuousDef) -> TimeRanges {
-        aggregate.bucket.buckets_around(&aggregate.spans_of(self.chunks(aggregate.hypertable).times()))
+        aggregate.buckets_of(self.chunks(aggregate.hypertable).times())
     }
 
     /// Describes the history that the aggregate has at these times of the hypertable. A forced refresh erases all history in its

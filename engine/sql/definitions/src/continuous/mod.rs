@@ -275,6 +275,16 @@ impl ContinuousDef {
         move |time| labels.iter().fold(time, |time, label| label(time).unwrap_or(time))
     }
 
+    /// The buckets in which rows of the hypertable at these times count, and none of their neighbors.
+    pub fn buckets_of(&self, times: &TimeRanges) -> TimeRanges {
+        let source_time = self.source_time();
+        let in_source = times.iter().filter_map(|range| {
+            let [first, last] = [range.start(), range.end() - 1].map(&source_time);
+            TimeRange::new(first.min(last), first.max(last).saturating_add(1))
+        });
+        self.bucket.buckets_around(&in_source.collect())
+    }
+
     /// At least the times that rows of the hypertable at these times have in its source.
     pub fn lower_starts(&self, times: &TimeRanges) -> TimeRanges {
         self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times))
