@@ -134,16 +134,16 @@ impl Partials {
     /// Makes history of what the view shows in these buckets.
     async fn keep(&mut self, session: &mut dyn Host, buckets: &TimeRanges) -> Result<()> {
         let (bucket, known) = (self.aggregate.bucket.clone(), self.coverage.history.clone());
-        let mut wanted = buckets.without(&known);
-        if self.aggregate.keeps_refreshes() {
-            // An erased bucket may still have partials, which must not outlive its rows.
-            wanted = wanted.without(&self.never_stored(session, &wanted).await?);
-        }
         // Where the list would grow too long, the gaps between its periods become history too.
-        let mut added = known.union(&wanted).coarsened(RANGES_MAX.max(known.iter().len())).without(&known);
+        let mut added = known.union(buckets).coarsened(RANGES_MAX.max(known.iter().len())).without(&known);
         let stale = self.coverage.stale.intersection(&bucket.spans_around(&added));
         if self.aggregate.keeps_refreshes() {
             added = added.without(&self.never_stored(session, &stale).await?);
+            // A bucket whose finished rows were erased still has partials, which must not outlive the raw rows.
+            let erased = self.never_stored(session, &added).await?;
+            if !erased.is_empty() {
+                self.clear(session, &erased, &TimeRanges::default()).await?;
+            }
         } else {
             self.recompute(session, &stale, &TimeRanges::default()).await?;
         }
