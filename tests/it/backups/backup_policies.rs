@@ -82,7 +82,8 @@ async fn a_policy_writes_only_changes_and_outlives_its_leader() {
         session.run("INSERT INTO u VALUES (1)").await;
         session.run(&format!("CALL run_job({job})")).await;
     }
-    assert!(first.exists() && layers(&place).len() < 20 && manifests(&place).len() == 2);
+    assert!(!first.exists(), "the first layer has an overwritten row, which no kept backup shows");
+    assert!(layers(&place).len() < 20 && manifests(&place).len() == 2);
 
     let leader = Member::Coordinator(cluster.leader().await);
     assert!(!cluster.log(leader).contains(KEY));
