@@ -287,11 +287,13 @@ async fn refresh_due(session: &mut dyn Host, view: TableId, rows: &Rows<'_>) -> 
         ask_for_reserve(session).await;
         Refresh::new(view, window.clone(), Cause::Upkeep).complete(session).await?;
     }
-    // A bucket that goes on counting needs partials of exactly the rows that go. If they differ from the stored ones, they must not show.
+    // A bucket that goes on counting, or that is split, needs partials of exactly the rows that go. If they differ from the stored
+    // ones, they must not show.
     let closed = aggregate.bucket.buckets_within(&aggregate.coverage.history.union(&rows.going.without(&rows.staying)));
-    let stale = Partials::open_coverage(session, view).await?.coverage.stale;
-    let needed = aggregate.bucket.spans_around(&rows.going).intersection(&buckets.without(&closed).without(&window));
-    if !stale.intersection(&needed).is_empty() {
+    let partials = Partials::open_coverage(session, view).await?;
+    let split = Spans::of(&partials, rows, &TimeRanges::all(), &*session.catalog().await).split;
+    let needed = aggregate.bucket.spans_around(&rows.going).intersection(&buckets.without(&closed)).union(&split);
+    if !partials.coverage.stale.intersection(&needed.without(&window)).is_empty() {
         ask_for_reserve(session).await;
         finished::begin_if_possible(session, view).await?;
     }
