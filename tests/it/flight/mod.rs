@@ -37,7 +37,8 @@ use types::{ColumnText, PgType, TimeContext};
 
 async fn start() -> (Cluster, Client) {
     let cluster = Cluster::start(Shape::Embedded).await;
-    let client = Client::connect(address(&cluster)).await;
+    let mut client = Client::connect(address(&cluster)).await;
+    client.log_in("postgres", "").await.unwrap();
     (cluster, client)
 }
 

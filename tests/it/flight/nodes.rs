@@ -30,6 +30,7 @@ fn ids(batches: &[RecordBatch]) -> Vec<i64> {
 async fn large_results_are_read_from_the_data_nodes_at_one_snapshot() {
     let mut cluster = Cluster::start(Shape::Processes).await;
     let mut client = Client::connect(address(&cluster)).await;
+    client.log_in("postgres", "").await.unwrap();
     client.update("CREATE TABLE t (time timestamptz NOT NULL, id bigint, price numeric)", None).await.unwrap();
     client.rows("SELECT create_distributed_hypertable('t', 'time', 'id')", None).await.unwrap();
     let rows = "INSERT INTO t SELECT '2024-01-01', i, i / 4.0 FROM generate_series(1, 100000) AS i";

@@ -14,14 +14,20 @@ async fn text(client: &mut Client, sql: &str, transaction: Option<&Bytes>) -> St
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn clients_without_a_token_share_no_session() {
-    let (cluster, mut first) = start().await;
-    let mut second = Client::connect(address(&cluster)).await;
+    let (cluster, _) = start().await;
+    let (mut first, mut second) = (Client::connect(address(&cluster)).await, Client::connect(address(&cluster)).await);
     first.update("CREATE TABLE t (id bigint PRIMARY KEY)", None).await.unwrap();
-    first.update("SET application_name = 'first'", None).await.unwrap();
+    let set = first.begin().await;
+    first.update("SET application_name = 'first'", Some(&set)).await.unwrap();
     assert_ne!(text(&mut second, "SHOW application_name", None).await, "first");
+    first.end(&set, false).await.unwrap();
 
-    // A silent reconnect would end such a transaction, and let the later statements commit by themselves.
-    assert!(first.update("BEGIN", None).await.unwrap_err().message().ends_with("[0A000]"));
+    // After a silent reconnect, the later statements would run as the login role, and commit by themselves.
+    first.update("CREATE ROLE app", None).await.unwrap();
+    for sql in ["SET ROLE app", "BEGIN"] {
+        assert!(first.update(sql, None).await.unwrap_err().message().ends_with("[0A000]"), "{sql}");
+    }
+    assert_eq!(text(&mut first, "SELECT current_user::text", None).await, "postgres");
     first.update("INSERT INTO t VALUES (1)", None).await.unwrap();
     assert_eq!(second.number("SELECT count(*) FROM t").await, 1);
 

@@ -166,6 +166,7 @@ async fn the_tools_are_not_affected() {
 async fn flight_rules_and_jobs_are_not_affected() {
     let scene = Scene::new().await;
     let mut flight = Client::connect(scene.cluster.sql_addr()).await;
+    flight.log_in("postgres", "").await.unwrap();
     flight.update("SET ROLE agent", None).await.unwrap();
     let tables = flight.info(CommandGetTables { include_schema: true, ..Default::default() }).await.unwrap();
     flight.read(&tables).await.unwrap();

@@ -81,6 +81,7 @@ impl Server {
             send(self.http, "/api/v1/write", "", &series("a", &[value])).is(204, "");
         }
         let mut flight = Client::connect(self.process.address()).await;
+        flight.log_in("postgres", "").await.unwrap();
         flight.update("SET seriatim.flight_endpoints = nodes", None).await.unwrap();
         assert_eq!(flight.number("SELECT value::bigint FROM prometheus").await, 2);
         // Only a large result is offered on the nodes.

@@ -257,6 +257,7 @@ impl FlightServer for Flight {
             if value == session.database() {
                 return Ok(());
             }
+            session.check_token("a change of the database")?;
             let moved = Arc::new(session.in_database(value, self.clock.elapsed())?);
             moved.admit(&caller.origin)?;
             match moved.check().await {

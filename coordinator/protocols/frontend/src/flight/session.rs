@@ -331,7 +331,7 @@ impl Session {
     /// A statement has come to its end.
     ///
     /// # Errors
-    /// Of the commit; `0A000` if a client without a token has begun a transaction by SQL, which is then rolled back.
+    /// Of the commit; `0A000` if a client without a token has begun a transaction by SQL or changed a setting, which is then undone.
     pub(super) async fn done(&self, mut place: Place, wrote: bool, tag: &str) -> Result<()> {
         let synced = place.worker().sql_session().sync().await;
         if let Err(error) = synced {
@@ -340,13 +340,15 @@ impl Session {
         }
         let status = place.worker().sql_session().transaction_status();
         match place {
-            Place::Own(taken) if status == TransactionStatus::Idle => self.give_back(taken),
-            Place::Own(_) if !self.access.has_token => {
-                return Err(Error::unsupported("BEGIN in a Flight session without a token")
-                    .detail("gRPC reconnects silently, and the later statements would then commit by themselves.")
-                    .hint("Log in with a handshake and send its token, or use the action BeginTransaction."));
+            Place::Own(mut taken) if status == TransactionStatus::Idle => {
+                let (lent, now) = (&taken.settings, taken.worker.sql_session().own_settings());
+                if now.iter().any(|(name, value)| !value.is_empty() && lent.get(name) != Some(value)) {
+                    self.check_token("a lasting setting")?;
+                }
+                self.give_back(taken);
             }
             Place::Own(taken) => {
+                self.check_token("BEGIN")?;
                 self.transactions.lock().insert(BY_SQL, Arc::new(Transaction::new(Some(taken))));
             }
             Place::Inside(transaction, mut taken) => {
@@ -364,6 +366,17 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a state that a client without a token would lose without being told. The protocol's own transactions are safe,
+    /// because each of their statements names them.
+    pub(super) fn check_token(&self, state: &str) -> Result<()> {
+        if self.access.has_token {
+            return Ok(());
+        }
+        Err(Error::unsupported(format!("{state} in a Flight session without a token"))
+            .detail("gRPC reconnects silently, and the later statements would then run in a new session.")
+            .hint("Log in with a handshake and send its token, or use the action BeginTransaction."))
     }
 
     /// A statement has failed, and what it did is taken back.
