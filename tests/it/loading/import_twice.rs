@@ -82,6 +82,17 @@ async fn without_flags_equal_rows_are_skipped_one_to_one_and_doubts_stop_the_imp
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_corrected_text_is_not_taken_for_another_series() {
+    let it = Importer::start().await;
+    let days = |second: &str| [format!("time,weather\n2026-03-01 10:00,rain\n2026-03-02 10:00,{second}\n")];
+    it.import(ADMIN, &days("fog"), "--create").unwrap();
+    let said = it.import(ADMIN, &days("snow"), "").unwrap_err();
+    assert!(said.contains("--key time --duplicates replace"), "{said}");
+    it.import(ADMIN, &days("snow"), "--key time --duplicates replace").unwrap();
+    assert_eq!(it.session.lines("SELECT weather FROM t ORDER BY time").await, ["rain", "snow"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_file_is_loaded_again_as_far_as_its_rows_are_gone() {
     let (it, rows) = (Importer::start().await, "1,a,1 2,a,2 3,a,3");
     it.loads(ADMIN, rows, "--create", "3 rows loaded");

@@ -8,7 +8,33 @@ use crate::record::{Record, SPACES};
 use anyhow::bail;
 use std::collections::BTreeSet;
 
+/// Words that name columns of texts, and are hardly ever among their values.
+const COLUMN_WORDS: &str = "id name key code type kind label title description comment note text message value status category \
+    group tag unit owner address city country region location site host hostname device sensor email url path";
+
 impl Table<'_> {
+    /// Whether a line above rows of texts is clearly no row. In some column, it must have a usual name or a form that no row has.
+    pub(super) fn stands_out_as_header(&self, at: usize) -> bool {
+        let [header, rows @ ..] = &self.split.lines[at..] else { return false };
+        let is_usual_name = |field: &str| {
+            is_time_name(field) || plain_name(field).rsplit('_').next().is_some_and(|last| is_among(last, COLUMN_WORDS))
+        };
+        let traits: [&dyn Fn(&str) -> bool; 4] = [
+            &|field| field.contains(char::is_numeric),
+            &|field| field.contains(['@', '/', '.', ':']),
+            &|field| field.starts_with(char::is_uppercase),
+            &|field| field.contains(char::is_lowercase),
+        ];
+        header.record.fields().enumerate().any(|(place, name)| {
+            let values = || rows.iter().map(move |row| row.record.get(place)).filter(|value| !value.is_empty());
+            // One row may differ from the line above it by chance.
+            let has_own_form = values().nth(1).is_some()
+                && traits.iter().any(|has| values().all(|value| value == name || has(value) != has(name)));
+            !name.is_empty()
+                && (has_own_form || is_usual_name(name) && !values().any(|value| value != name && is_usual_name(value)))
+        })
+    }
+
     /// Whether a line that does not name the time has properties: `mode=fast`, `Mode:,fast`, or values beside words.
     fn has_properties(&self, at: usize) -> bool {
         let lines = &self.split.lines;

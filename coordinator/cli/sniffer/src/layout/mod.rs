@@ -126,14 +126,11 @@ pub fn find(sample: &str, start_line: u64, options: &ReadOptions) -> anyhow::Res
                 "no columns of values were found, and line {line} does not look like names. Say --separator, or --header-line {line} if it has the names, or --header-line 0 if it is a row"
             );
         }
-        if header.is_some_and(|at| table.may_be_row_of_texts(at)) {
+        if header.is_some_and(|at| table.may_be_row_of_texts(at) || !table.stands_out_as_header(at)) {
             bail!(
                 "all lines are text, and line {line} may be a row instead of the header. Say --header-line with the line of the names, or 0 if there is none. For a single column, also say --separator tab"
             );
         }
-        layout
-            .notes
-            .push("the header is a guess, because all lines are text; --header-line 0 makes it a row".to_owned());
     }
     layout.end_line = options.last_row.map(|last| last.saturating_add(1));
     Ok(layout)

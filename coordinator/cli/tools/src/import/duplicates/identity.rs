@@ -13,7 +13,7 @@ const SAMPLE_VALUES: usize = 20_000;
 const REMARK_WORDS: &str = "status quality qc qualifier flag flags comment comments remark remarks note notes revision";
 /// So does one that has only these values.
 const STATES: &str = "on off ok yes no true false open closed good bad error fault alarm warning running stopped idle";
-/// A column of integers names a series if its name ends in one of these words.
+/// A column of labels or integers names a series if its name ends in one of these words.
 const SERIES_WORDS: &str =
     "id no nr number serial sensor station device dev meter channel node site unit machine host port tag zone room";
 /// So does one that keeps its value for so many rows, in front of the readings.
@@ -55,8 +55,19 @@ impl Identity {
         let is_remark = |at: usize| is_named(at, REMARK_WORDS) || has_states(at);
         let others = all.iter().filter(|at| **at != time && !new_columns.contains(at) && !is_remark(**at));
         let mut likely_key = vec![time];
-        likely_key.extend(others.clone().filter(|at| class(**at) == Class::Label));
+        let labels = others.clone().copied().filter(|at| class(*at) == Class::Label);
+        let (named, unnamed) = labels.partition::<Vec<_>, _>(|at| is_named(*at, SERIES_WORDS));
+        likely_key.extend(named);
         let mut keys_count = distinct(&likely_key);
+        // Any other label may itself be the reading, unless it tells rows apart or stays the same beside the readings.
+        let has_numbers = all.iter().any(|at| *at != time && class(*at) != Class::Label);
+        for at in unnamed {
+            let count = distinct(&[&likely_key[..], &[at]].concat());
+            if count > keys_count || has_numbers && distinct(&[at]) == 1 {
+                likely_key.push(at);
+                keys_count = count;
+            }
+        }
         for &at in others.filter(|at| !matches!(class(**at), Class::Float | Class::Label)) {
             let count = distinct(&[&likely_key[..], &[at]].concat());
             let is_part = match (class(at), distinct(&[at])) {
