@@ -1,6 +1,6 @@
 //! A data node: `storage` and `exec` behind `proto::DataNode`.
 //!
-//! It is not a server (`proto::wire::serve_node` puts it on a socket, embedded mode calls it directly), it knows no SQL
+//! It is not a server (`network::wire::serve_node` puts it on a socket, embedded mode calls it directly), it knows no SQL
 //! text and no catalog, and it never calls a coordinator. Of other nodes it only takes rows they have published for it, as
 //! a fragment says.
 //!

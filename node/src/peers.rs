@@ -1,8 +1,8 @@
 //! Other data nodes, as a node finds them: over gRPC. In a process that has several, they are in it.
 
+use network::tls::Encryption;
+use network::wire::GrpcPublisher;
 use parking_lot::Mutex;
-use proto::tls::Encryption;
-use proto::wire::GrpcPublisher;
 use proto::{NodeAddress, NodeName, Publisher, Publishers, Result};
 use std::collections::HashMap;
 use std::sync::Arc;

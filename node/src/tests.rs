@@ -8,8 +8,8 @@ use definitions::placement::slots_of;
 use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, SpaceDimension, TableChunks, TableDef};
 use exec::EngineOptions;
 use futures::{StreamExt, TryStreamExt};
+use network::wire::{GrpcNode, serve_node};
 use planner::{Engine, Nodes, QueryContext, Relation, Relations};
-use proto::wire::{GrpcNode, serve_node};
 use proto::{
     ChunkId, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, FragmentRequest, NodeControl,
     NodeIdentity, NodeName, NodeQueries, NodeTransactions, QueryId, Result, SlotSet, SqlState, SubTxn, SystemClock,

@@ -1,8 +1,8 @@
 //! Arrow Flight SQL as those see it who answer it: log in, prepare, run, read, write. `wire::serve_flight` has the protocol;
 //! whoever implements [`FlightServer`] knows SQL and no gRPC.
 
+use crate::Origin;
 use crate::Result;
-use crate::tls::Origin;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;

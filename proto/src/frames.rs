@@ -37,9 +37,10 @@ pub struct FrameReceiver {
     begun: Vec<u8>,
 }
 
-pub(crate) struct Part {
-    pub(crate) bytes: Bytes,
-    pub(crate) continues: bool,
+/// A piece of a frame, as the network carries it.
+pub struct Part {
+    pub bytes: Bytes,
+    pub continues: bool,
 }
 
 impl FramePipe {
@@ -49,13 +50,13 @@ impl FramePipe {
         (FramePipe::new(first, from_second), FramePipe::new(second, from_first))
     }
 
-    pub(crate) fn new(sender: FrameSender, parts: BoxStream<'static, Part>) -> FramePipe {
+    pub fn new(sender: FrameSender, parts: BoxStream<'static, Part>) -> FramePipe {
         FramePipe { sender, receiver: FrameReceiver { parts, begun: Vec::new() } }
     }
 }
 
 impl FrameSender {
-    pub(crate) fn channel() -> (FrameSender, BoxStream<'static, Part>) {
+    pub fn channel() -> (FrameSender, BoxStream<'static, Part>) {
         let (sender, parts) = mpsc::channel(PARTS_AHEAD);
         (FrameSender(sender), ReceiverStream::new(parts).boxed())
     }

@@ -1,11 +1,10 @@
 //! The words the processes share: identifiers, time, hash slots, errors, and `trait DataNode`,
-//! the one door between a coordinator and a node, and `trait Publisher`, the one between nodes, with their gRPC forms on
-//! both sides.
+//! the one door between a coordinator and a node, and `trait Publisher`, the one between nodes. The crate `network` carries
+//! them over gRPC.
 //!
-//! It is not a place for behaviour: nothing here touches a disk, plans a query or decides a commit.
+//! Nothing here opens a socket, touches a disk, plans a query or decides a commit.
 //!
 //! Invariants
-//! - tonic and prost are used in `wire` and nowhere else in the workspace.
 //! - `DataNode` means the same in process and over gRPC: the contract suite in `tests/` runs on both.
 //! - Everything sent is bounded: `MESSAGE_BYTES_MAX` for one message, one block of rows per `stage`, `BATCH_BYTES_MAX` for
 //!   one batch of a result.
@@ -38,7 +37,7 @@ pub mod jsonb;
 pub mod letter_case;
 pub mod lsn;
 pub mod metrics;
-pub mod numeric;
+mod origin;
 pub mod peer;
 pub mod protobuf;
 pub mod purge;
@@ -57,10 +56,8 @@ pub mod thrift;
 pub mod tier;
 pub mod time;
 pub mod time_ranges;
-pub mod tls;
 pub mod upsert;
 pub mod version;
-pub mod wire;
 
 pub use batch::batch_of;
 pub use data_node::{
@@ -76,6 +73,7 @@ pub use ids::{
 };
 pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
 pub use lsn::{CommitTimes, Lsn, Positions};
+pub use origin::{Origin, Protection};
 pub use peer::{Peer, PeerIdentity};
 pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
 pub use scan::key_list::KeyList;

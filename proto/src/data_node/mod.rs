@@ -3,7 +3,7 @@
 mod roles;
 mod status;
 
-pub(crate) use self::roles::check_process;
+pub use self::roles::check_process;
 pub use self::roles::{DataNode, NodeChunks, NodeControl, NodeQueries, NodeReplicas, NodeTransactions};
 pub use self::status::{NodeIdentity, NodeStatus, NodeUsage};
 use crate::shortcut::Shortcuts;

@@ -269,7 +269,7 @@ pub trait NodeReplicas: Send + Sync + 'static {
     async fn tier_stats(&self, replicas: Vec<ReplicaId>, with_files: bool) -> Result<Vec<TierStats>>;
 }
 
-pub(crate) fn check_process(known: Option<u64>, wanted: u64) -> Result<()> {
+pub fn check_process(known: Option<u64>, wanted: u64) -> Result<()> {
     if known.is_some_and(|known| known != wanted) {
         return Err(Error::new(crate::SqlState::CONNECTION_FAILURE, "the data node has been restarted"));
     }

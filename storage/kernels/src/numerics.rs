@@ -1,4 +1,4 @@
-//! Numerics that lie within the views of an Arrow array, in the layout of `proto::numeric`. A view is two words here.
+//! Numerics that lie within the views of an Arrow array, in the layout of `numeric_bytes`. A view is two words here.
 //!
 //! The loops have no branches, so the compiler turns them into vector instructions, and each is its own scalar twin.
 

@@ -8,7 +8,7 @@
 //! - `nan`: a float column that holds a NaN. It has no statistics; older files have some that leave the NaN out, and must not
 //!   be used to skip rows.
 //! - `interval`: 16 bytes, little-endian nanoseconds, days, months. `intervals`: the same for the elements of an array.
-//! - `numeric/<k>`: a `numeric` column (`proto::numeric`) whose values all have k places, as DECIMAL(18,k) INT64 or
+//! - `numeric/<k>`: a `numeric` column (`numeric_bytes`) whose values all have k places, as DECIMAL(18,k) INT64 or
 //!   DECIMAL(38,k). `trimmed/<k>`: their places differ, k at most, and none ends in a zero. Values that are neither (NaN,
 //!   infinities, more than 38 digits, `1.50` beside `2`) keep the whole column as those bytes. A DECIMAL(38,16) without a
 //!   word is such a column too, of the formats up to 3, where all were trimmed.

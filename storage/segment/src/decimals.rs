@@ -1,4 +1,4 @@
-//! Columns of `numeric` (`proto::numeric`) as Parquet's decimals, and back.
+//! Columns of `numeric` (`numeric_bytes`) as Parquet's decimals, and back.
 
 use crate::error::Result;
 use arrow::array::{
@@ -6,7 +6,6 @@ use arrow::array::{
     PrimitiveArray,
 };
 use arrow::datatypes::{DataType, Decimal64Type, Decimal128Type};
-use proto::numeric;
 use std::sync::Arc;
 
 /// Digits that an INT64 has room for.
@@ -18,7 +17,7 @@ pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
     if let Some((decimals, scale)) = of_one_scale(values) {
         return Some((Arc::new(decimals), format!("numeric/{scale}")));
     }
-    let numbers = values.iter().map(|value| value.map_or(Some(None), |bytes| numeric::read(bytes).map(Some)));
+    let numbers = values.iter().map(|value| value.map_or(Some(None), |bytes| numeric_bytes::read(bytes).map(Some)));
     let numbers = numbers.collect::<Option<Vec<_>>>()?;
     let places = || numbers.iter().flatten().map(|(_, scale)| *scale);
     let scale = u8::try_from(places().max().unwrap_or(0)).ok().filter(|scale| *scale <= DIGITS_MAX)?;
@@ -54,7 +53,7 @@ pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
 fn of_one_scale(values: &BinaryViewArray) -> Option<(Decimal64Array, u16)> {
     let (mut all, mut common) = (vec![0; values.len()], None);
     for (row, view) in values.views().iter().enumerate().filter(|(row, _)| values.is_valid(*row)) {
-        let (digits, scale) = numeric::read_view(*view)?;
+        let (digits, scale) = numeric_bytes::read_view(*view)?;
         if *common.get_or_insert(scale) != scale || digits.unsigned_abs() >= 10_u64.pow(NARROW_DIGITS.into()) {
             return None;
         }
@@ -82,10 +81,10 @@ fn numerics<T: ArrowPrimitiveType<Native: Into<i128>>>(
     scale: i8,
     trimmed: bool,
 ) -> ArrayRef {
-    let (mut maker, scale) = (numeric::ViewMaker::default(), scale.max(0) as u16);
+    let (mut maker, scale) = (numeric_bytes::ViewMaker::default(), scale.max(0) as u16);
     let views = values.values().iter().map(|digits| maker.of_digits((*digits).into(), scale)).collect();
     let numerics = maker.finish(views, values.nulls().cloned());
-    Arc::new(if trimmed { numeric::trimmed(&numerics) } else { numerics })
+    Arc::new(if trimmed { numeric_bytes::trimmed(&numerics) } else { numerics })
 }
 
 /// Arrow's cast, and that of decimals to the `numeric` that their column has become since they were written.
@@ -109,7 +108,7 @@ mod tests {
     fn column(values: &[Option<(i128, u16)>]) -> BinaryViewArray {
         let bytes = |(digits, scale)| {
             let mut bytes = Vec::new();
-            numeric::write(digits, scale, &mut bytes);
+            numeric_bytes::write(digits, scale, &mut bytes);
             bytes
         };
         values.iter().map(|value| value.map(bytes)).collect()
@@ -135,7 +134,7 @@ mod tests {
 
     #[test]
     fn what_no_decimal_equals_stays_bytes() {
-        let nan: BinaryViewArray = [Some([numeric::NAN, 0, 0])].into_iter().collect();
+        let nan: BinaryViewArray = [Some([numeric_bytes::NAN, 0, 0])].into_iter().collect();
         assert_eq!(kept(&nan), None);
     }
 

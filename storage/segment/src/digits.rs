@@ -1,8 +1,7 @@
-//! Columns of `numeric` (`proto::numeric`) as texts, and back. No decimal type holds all their values, so only text gives the files of
+//! Columns of `numeric` (`numeric_bytes`) as texts, and back. No decimal type holds all their values, so only text gives the files of
 //! a tier one type.
 
 use arrow::array::{ArrayRef, BinaryViewArray, BinaryViewBuilder, StringArray, StringBuilder};
-use proto::numeric;
 use std::sync::Arc;
 
 /// A number of a few bytes can have 131,072 digits, and the offsets of texts have 31 bits.
@@ -12,7 +11,7 @@ const TEXT_BYTES_MAX: usize = 1 << 30;
 pub fn of_numerics(values: &BinaryViewArray) -> Option<ArrayRef> {
     let (mut texts, mut back) = (StringBuilder::new(), Vec::new());
     for value in values {
-        let text = value.map(numeric::text);
+        let text = value.map(numeric_bytes::text);
         if let Some((bytes, text)) = value.zip(text.as_deref()) {
             back.clear();
             write(text, &mut back);
@@ -38,12 +37,12 @@ pub fn to_numerics(texts: &StringArray) -> ArrayRef {
     Arc::new(values.finish())
 }
 
-/// Appends the bytes of a text from `numeric::text`.
+/// Appends the bytes of a text from `numeric_bytes::text`.
 fn write(text: &str, out: &mut Vec<u8>) {
     match text {
-        "NaN" => return out.extend([numeric::NAN, 0, 0]),
-        "Infinity" => return out.extend([numeric::INFINITY, 0, 0]),
-        "-Infinity" => return out.extend([numeric::NEGATIVE_INFINITY, 0, 0]),
+        "NaN" => return out.extend([numeric_bytes::NAN, 0, 0]),
+        "Infinity" => return out.extend([numeric_bytes::INFINITY, 0, 0]),
+        "-Infinity" => return out.extend([numeric_bytes::NEGATIVE_INFINITY, 0, 0]),
         _ => {}
     }
     let unsigned = text.trim_start_matches('-');
@@ -56,5 +55,5 @@ fn write(text: &str, out: &mut Vec<u8>) {
     let end = pairs.iter().rposition(|pair| *pair != 0).map_or(0, |last| last + 1);
     let start = pairs[..end].iter().take_while(|pair| **pair == 0).count();
     let exponent = whole.len().div_ceil(2) as i32 - start as i32;
-    numeric::write_pairs(text.starts_with('-'), exponent, &pairs[start..end], fraction.len() as u16, out);
+    numeric_bytes::write_pairs(text.starts_with('-'), exponent, &pairs[start..end], fraction.len() as u16, out);
 }

@@ -10,7 +10,7 @@ use arrow::array::{Array, ArrayRef, AsArray, make_comparator};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use arrow::row::{RowConverter, SortField};
-use proto::numeric::comparable;
+use numeric_bytes::comparable;
 use proto::test_mode::Threshold;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, UniqueKey};
 use std::sync::{Arc, OnceLock};
@@ -197,7 +197,7 @@ fn shown(column: &ArrayRef, row: usize) -> String {
         DataType::Boolean => if column.as_boolean().value(row) { "t" } else { "f" }.to_owned(),
         DataType::Float64 => column.as_primitive::<Float64Type>().value(row).to_string(),
         DataType::Float32 => column.as_primitive::<Float32Type>().value(row).to_string(),
-        DataType::BinaryView => proto::numeric::text(column.as_binary_view().value(row)),
+        DataType::BinaryView => numeric_bytes::text(column.as_binary_view().value(row)),
         _ => arrow::util::display::array_value_to_string(column, row).unwrap_or_default(),
     }
 }

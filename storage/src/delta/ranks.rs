@@ -7,7 +7,7 @@ use super::view::DeltaView;
 use arrow::array::make_comparator;
 use arrow::compute::SortOptions;
 use arrow::datatypes::DataType;
-use proto::{ColumnPredicate, MovingBound, PredicateKind, Rank, Scalar, SortKey, numeric};
+use proto::{ColumnPredicate, MovingBound, PredicateKind, Rank, Scalar, SortKey};
 
 impl DeltaView {
     /// The best rank that a row may have. The bound's column is read as `ty`. `None` if the block ends before a range of texts
@@ -58,7 +58,7 @@ impl Column {
     }
 
     fn find_extremes(&self) -> Option<[u32; 2]> {
-        let values = numeric::comparable(&self.plain());
+        let values = numeric_bytes::comparable(&self.plain());
         let compare = make_comparator(&values, &values, SortOptions::default()).ok()?;
         let rows = (0..values.len()).filter(|row| values.is_valid(*row));
         Some([rows.clone().min_by(|a, b| compare(*a, *b))? as u32, rows.max_by(|a, b| compare(*a, *b))? as u32])

@@ -32,7 +32,7 @@ use wal::Lsn;
 use wal::error::{Result, StorageError};
 
 /// 5: edits follow the manifest's checkpoint, and transactions have private segments.
-/// 4: columns of `numeric` are kept as `proto::numeric`; before, as decimals.
+/// 4: columns of `numeric` are kept as `numeric_bytes`; before, as decimals.
 pub const FORMAT_VERSION: u32 = 5;
 /// The first that this build reads.
 pub const FORMAT_VERSION_MIN: u32 = 3;

@@ -5,9 +5,9 @@
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use futures::StreamExt;
+use network::wire::{GrpcNode, serve_node};
 use node::{Node, NodeOptions, OverGrpc};
 use proto::data_node::FIELD_ID;
-use proto::wire::{GrpcNode, serve_node};
 use proto::{
     ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
     NodeIdentity, PROTOCOL, QueryId, Reaction, ReplicaId, SqlState, SubTxn, SystemClock, SystemRng, TableId, TxnId,

@@ -2,8 +2,8 @@
 //! connection there, and nobody answers.
 
 use crate::cluster::{Cluster, Host, Process, Shape, binary, scratch_dir};
+use network::wire::GrpcNode;
 use proto::NodeControl;
-use proto::wire::GrpcNode;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;

@@ -4,7 +4,7 @@
 use crate::cluster::{Cluster, Session, Shape};
 use crate::contract::{SEED, fragment, identity, open_node};
 use futures::future::join_all;
-use proto::wire::{GrpcNode, serve_node};
+use network::wire::{GrpcNode, serve_node};
 use proto::{CommitSeq, FragmentRequest, MESSAGE_BYTES_MAX, NodeControl, NodeQueries, SqlState};
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;

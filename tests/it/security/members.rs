@@ -2,8 +2,8 @@
 
 use super::{PASSWORD, Secured, ran, run};
 use crate::cluster::{files_with, free_addrs, until_true};
-use proto::tls::{Encryption, Identity, Tls};
-use proto::wire::{GrpcNode, GrpcPublisher};
+use network::tls::{Encryption, Identity, Tls};
+use network::wire::{GrpcNode, GrpcPublisher};
 use proto::{CommitSeq, FetchRequest, NodeControl, Publisher, SqlState};
 use std::sync::Arc;
 

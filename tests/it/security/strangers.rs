@@ -2,9 +2,9 @@
 
 use super::{PASSWORD, Secured};
 use crate::cluster::{Host, binary, until_true};
+use network::tls::{Encryption, Identity, Tls};
+use network::wire::GrpcNode;
 use proto::NodeControl;
-use proto::tls::{Encryption, Identity, Tls};
-use proto::wire::GrpcNode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

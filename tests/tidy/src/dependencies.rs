@@ -9,9 +9,10 @@ const EXEMPT: [&str; 2] = ["unified-features", "program"];
 /// The crates on the left never depend on those on the right, directly or through another of ours. Their tests may.
 /// A name that ends with `/` stands for all crates in that folder.
 const FORBIDDEN: &[(&str, &str)] = &[
-    ("proto", "storage/"),
-    ("proto storage/", "engine/ datafusion"),
-    ("proto storage/ engine/ node", "coordinator/"),
+    ("proto/", "storage/"),
+    ("proto/ storage/", "engine/ datafusion"),
+    ("proto/ storage/ engine/ node", "coordinator/"),
+    ("storage/ engine/", "network"),
     ("engine/ coordinator/", "node"),
     ("engine/ coordinator/cluster/ coordinator/sql/ coordinator/protocols/", "storage segment tier"),
     ("engine/sql/ patterns promql alerting", "datafusion"),
@@ -36,8 +37,8 @@ const CONFINED: &[(&str, &str)] = &[
     ("promql-parser", "promql"),
     ("fearless_simd", "kernels"),
     ("raft", "consensus"),
-    ("tonic", "proto generators"),
-    ("prost", "proto"),
+    ("tonic", "network generators"),
+    ("prost", "network"),
     ("pgwire", "frontend"),
     ("parquet", "segment storage copy sniffer tools"),
 ];

@@ -24,7 +24,7 @@ const HOMES: &[Home] = &[
             "engine/run/resources/src/spool/file.rs",
         ],
     },
-    Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
+    Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/network/src/wire/"] },
     // They detach threads that are ending, which can crash the process. See `proto::shutdown`.
     Home { words: &["shutdown_background", "shutdown_timeout"], homes: &["nowhere"] },
     Home { words: &["sqlparser"], homes: &["nowhere"] },
@@ -50,7 +50,7 @@ const HOMES: &[Home] = &[
     },
     Home { words: &["pgwire::"], homes: &["coordinator/protocols/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
-    Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/cli/program/"] },
+    Home { words: &["GrpcNode"], homes: &["proto/network/src/wire/", "coordinator/cli/program/"] },
 ];
 
 /// Tests and `bench` are outside: they look at the system from the world's side.

@@ -5,8 +5,8 @@
 
 use crate::serve::{Stop, notify};
 use leader::membership::Coordinator;
+use network::tls::Encryption;
 use node::Node;
-use proto::tls::Encryption;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};

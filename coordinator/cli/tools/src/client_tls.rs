@@ -2,7 +2,7 @@
 
 use crate::client::connection::{NO_PASSWORD, ServerError};
 use anyhow::{Context as _, bail};
-use proto::tls::{ClientStream, ClientTls, channel_binding};
+use network::tls::{ClientStream, ClientTls, channel_binding};
 use std::future::{Future, poll_fn};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

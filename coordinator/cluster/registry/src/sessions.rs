@@ -2,9 +2,9 @@
 
 use crate::SessionRegistry;
 use gateway::Cluster;
+use proto::Origin;
 use proto::Result;
 use proto::metrics::{Entered, METRICS};
-use proto::tls::Origin;
 use serde::{Deserialize, Serialize};
 use service::statistics::SessionWait;
 use std::collections::BTreeMap;

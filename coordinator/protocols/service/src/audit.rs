@@ -1,7 +1,7 @@
 //! Events that somebody wants to find again: who came in, who was turned away, who changed what others may do. They are log
 //! lines of target `audit`; the binary may send those to a file of their own.
 
-use proto::tls::Origin;
+use proto::Origin;
 
 /// The target of these lines.
 pub const TARGET: &str = "audit";

@@ -7,7 +7,7 @@ use super::input::check_text;
 use super::{Authentication, Connector, audit};
 use lru::LruCache;
 use parking_lot::Mutex;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, Result, SqlState};
 use ring::hmac;
 use std::num::NonZeroUsize;

@@ -9,7 +9,7 @@ use super::{
 };
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, Result, Shortcuts};
 use std::any::Any;
 use std::collections::BTreeMap;

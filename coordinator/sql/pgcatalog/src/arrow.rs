@@ -119,9 +119,9 @@ pub fn values(array: &dyn Array) -> Result<Vec<Value>> {
         DataType::Decimal128(_, scale @ 0..) => {
             each(array.as_primitive::<Decimal128Type>(), |digits| Value::Numeric(digits, scale.unsigned_abs()))
         }
-        DataType::BinaryView => each(array.as_binary_view(), |key| match proto::numeric::read(key) {
+        DataType::BinaryView => each(array.as_binary_view(), |key| match numeric_bytes::read(key) {
             Some((digits, scale)) if scale <= u8::MAX.into() => Value::Numeric(digits, scale as u8),
-            _ => Value::text(proto::numeric::text(key)),
+            _ => Value::text(numeric_bytes::text(key)),
         }),
         DataType::Date32 => each(array.as_primitive::<Date32Type>(), Value::Date),
         DataType::Time64(_) => each(array.as_primitive::<Time64MicrosecondType>(), Value::Time),

@@ -15,7 +15,7 @@ use arrow::datatypes::{
 use datafusion::common::Result;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use kernels::Kernels;
-use proto::numeric::ViewMaker;
+use numeric_bytes::ViewMaker;
 use std::ops::Range;
 use std::sync::Arc;
 

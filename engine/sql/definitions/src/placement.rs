@@ -70,8 +70,8 @@ pub fn slots_of(array: &dyn Array) -> Result<Vec<Slot>> {
         T::BinaryView => {
             let text = |key: &[u8]| {
                 let mut trimmed = Vec::new();
-                proto::numeric::write_trimmed(key, &mut trimmed);
-                proto::numeric::text(&trimmed)
+                numeric_bytes::write_trimmed(key, &mut trimmed);
+                numeric_bytes::text(&trimmed)
             };
             bytes(array.as_binary_view().iter().map(|value| value.map(text)))
         }
@@ -224,7 +224,7 @@ mod tests {
         for scale in [0_u16, 1, 2, 9] {
             let keys = digits.map(|digits| {
                 let mut key = Vec::new();
-                proto::numeric::write(digits, scale, &mut key);
+                numeric_bytes::write(digits, scale, &mut key);
                 key
             });
             let numerics = BinaryViewArray::from_iter_values(&keys);

@@ -1,6 +1,6 @@
 //! Decimal digits into byte buffers, without the formatting machinery.
 
-use proto::numeric::POWERS;
+use numeric_bytes::POWERS;
 
 #[inline]
 pub(super) fn push_integer(value: i64, out: &mut Vec<u8>) {

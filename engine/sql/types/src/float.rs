@@ -53,7 +53,7 @@ fn write_short(value: f64, out: &mut Vec<u8>) -> bool {
 /// Whether so many places are enough for the value. It is written only if they are.
 #[inline(always)]
 fn write_places<const PLACES: usize>(value: f64, out: &mut Vec<u8>) -> bool {
-    let scale = proto::numeric::POWERS[PLACES] as f64;
+    let scale = numeric_bytes::POWERS[PLACES] as f64;
     let digits = (value * scale + 0.5_f64.copysign(value)) as i64;
     // The bits tell a negative zero from a positive one.
     let fits = (digits as f64 / scale).to_bits() == value.to_bits() && digits.unsigned_abs() < 1_000_000_000_000_000;

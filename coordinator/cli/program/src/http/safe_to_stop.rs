@@ -5,8 +5,8 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::get;
 use leader::membership::Coordinator;
+use network::tls::Encryption;
 use proto::health::StopTarget;
-use proto::tls::Encryption;
 use proto::{NodeName, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl StopCheck {
         let _permit = self.questions.acquire().await;
         let peers = self.coordinator.voter_addresses();
         match self.coordinator.reported_leader().and_then(|leader| peers.get(&leader)) {
-            Some(address) => proto::wire::check_stop_at(address, &self.encryption, target).await,
+            Some(address) => network::wire::check_stop_at(address, &self.encryption, target).await,
             None => self.coordinator.check_stop(target).await,
         }
     }

@@ -10,7 +10,7 @@ use crate::{args, memory};
 use anyhow::Context;
 use gateway::BackupDestination;
 use leader::membership::{ServerIdentity, ServerSeat};
-use proto::tls::Encryption;
+use network::tls::Encryption;
 use proto::{NodeName, SqlState};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

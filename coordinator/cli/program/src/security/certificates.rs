@@ -4,7 +4,7 @@
 //! certificates of it (`renew`), all forget the old one (`renew --drop-old-ca`).
 
 use anyhow::{Context, bail};
-use proto::tls::{Identity, Member};
+use network::tls::{Identity, Member};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
 };

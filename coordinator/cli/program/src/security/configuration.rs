@@ -4,7 +4,7 @@
 use super::postgres_conf::{self, Setting};
 use crate::serve::Stop;
 use anyhow::bail;
-use proto::tls::{ClientPolicy, Tls};
+use network::tls::{ClientPolicy, Tls};
 use service::access::{Access, Line, Rules, Surroundings};
 use service::{Configuration, ConfigurationFiles, Configured, access};
 use settings::Variables;

@@ -2,7 +2,7 @@
 
 use crate::serve::Stop;
 use anyhow::{Context, bail};
-use proto::tls::{Identity, Tls};
+use network::tls::{Identity, Tls};
 use proto::{Clock, SystemClock};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

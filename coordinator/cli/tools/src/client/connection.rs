@@ -312,7 +312,7 @@ impl Backend {
             stream.write_all(&request).await?;
             if stream.read_u8().await? == b'S' {
                 let stream = self.tls.0.connect(&self.host, stream).await.context("the TLS handshake failed")?;
-                let binding = proto::tls::channel_binding(&stream);
+                let binding = network::tls::channel_binding(&stream);
                 return Ok((Box::new(stream), binding));
             }
             ensure!(self.mode == SslMode::Prefer, "the server does not support TLS");

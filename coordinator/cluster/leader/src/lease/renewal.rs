@@ -13,9 +13,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use gateway::{Cluster, Succession};
+use network::tls::Encryption;
 use proto::frames::FramePipe;
 use proto::metrics::METRICS;
-use proto::tls::Encryption;
 use proto::{Error, PeerIdentity, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub struct OverGrpc(pub Encryption);
 
 impl Dialer for OverGrpc {
     fn dial<'a>(&'a self, address: &'a str, identity: PeerIdentity) -> BoxFuture<'a, Result<FramePipe>> {
-        Box::pin(proto::wire::open_lease(address, &self.0, identity))
+        Box::pin(network::wire::open_lease(address, &self.0, identity))
     }
 }
 

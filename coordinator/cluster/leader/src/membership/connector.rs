@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::Stream;
-use proto::tls::Encryption;
-use proto::wire::PeerClient;
+use network::tls::Encryption;
+use network::wire::PeerClient;
 use proto::{Error, Peer, PeerIdentity, Result};
 use std::sync::LazyLock;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -19,7 +19,7 @@ pub trait PeerConnector: Send + Sync + 'static {
         Handle::current()
     }
 
-    /// As [`proto::wire::share`].
+    /// As [`network::wire::share`].
     async fn share(&self, address: &str, member: u64, own: &dyn Peer, messages: &mut PeerMessages) -> Error;
 
     /// As [`PeerClient::connect`].
@@ -45,7 +45,7 @@ impl PeerConnector for Encryption {
     }
 
     async fn share(&self, address: &str, member: u64, own: &dyn Peer, mut messages: &mut PeerMessages) -> Error {
-        proto::wire::share(address, member, self, own, &mut messages).await
+        network::wire::share(address, member, self, own, &mut messages).await
     }
 
     async fn connect(&self, address: &str) -> Result<Box<dyn PeerConnection>> {

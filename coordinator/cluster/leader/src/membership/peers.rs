@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn what_waits_for_a_connection_is_bounded_by_its_bytes() {
-        let peers = Peers::new(proto::tls::Encryption::default());
+        let peers = Peers::new(network::tls::Encryption::default());
         let mut line = peers.queues.lock().entry(2).or_default().line.take().unwrap();
         let waiting = |line: &mut mpsc::Receiver<Waiting>| {
             std::iter::from_fn(|| line.try_recv().ok()).map(|(m, _)| m.len()).sum::<usize>()

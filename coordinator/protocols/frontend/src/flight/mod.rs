@@ -1,4 +1,4 @@
-//! Arrow Flight SQL over `service`: what `proto::wire::serve_flight` unpacked is run by the same conversations as queries of
+//! Arrow Flight SQL over `service`: what `network::wire::serve_flight` unpacked is run by the same conversations as queries of
 //! PostgreSQL clients.
 //!
 //! A client's token, or without one its connection, stands for a `session::Session`: its role and database, its transactions,

@@ -3,7 +3,7 @@
 use super::session::{Access, Session};
 use crate::pg::tests::fake::SqlServer;
 use futures::future::BoxFuture;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Result, SqlState};
 use service::login::Logins;
 use service::{Authentication, Author, Cancels, Connector, SqlSession, Startup};

@@ -38,7 +38,7 @@ use client::Client;
 use console::{Call, RequestNumbers, TOKEN_HEADER, Tokens};
 use points::WriteContext;
 use prometheus::Api;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Clock, Error, Result, Rng, SqlState};
 use request::Request;
 use seats::{Class, Seats};

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::read::MultiGzDecoder;
 use futures::TryStreamExt;
 use percent_encoding::percent_decode_str;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, Result, SqlState};
 use service::login::DEFAULT_USER;
 use std::io::Read;

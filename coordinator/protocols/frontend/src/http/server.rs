@@ -6,7 +6,7 @@ use hyper::body::Incoming;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use proto::tls::{Socket, Tls};
+use network::tls::{Socket, Tls};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::pin;

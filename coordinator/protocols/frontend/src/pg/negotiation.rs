@@ -5,7 +5,7 @@ use super::failure::End;
 use super::startup::{PACKET_BYTES_MAX, unsupported_version};
 use bytes::BytesMut;
 use futures::poll;
-use proto::tls::{Socket, Tls};
+use network::tls::{Socket, Tls};
 use std::pin::pin;
 use std::task::Poll;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use pgwire::messages::startup::{
     Authentication as AuthenticationMessage, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
 };
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, Rng, SqlState};
 use service::login::check_same_role;
 use service::scram::Exchange;

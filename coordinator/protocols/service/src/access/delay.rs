@@ -3,7 +3,7 @@
 
 use lru::LruCache;
 use parking_lot::Mutex;
-use proto::tls::Origin;
+use proto::Origin;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::time::Duration;

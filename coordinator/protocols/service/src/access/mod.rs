@@ -15,7 +15,7 @@ use super::Authentication;
 use super::scram::Verifier;
 use delay::Delays;
 use parking_lot::RwLock;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, SqlState};
 use rules::{Certificate, Method};
 use std::net::IpAddr;

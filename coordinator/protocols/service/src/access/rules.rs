@@ -1,7 +1,7 @@
 //! Rules in the order of their file: the first one that is about a client decides.
 
 use super::hba::{self, Line};
-use proto::tls::Origin;
+use proto::Origin;
 use std::collections::HashMap;
 use std::net::IpAddr;
 

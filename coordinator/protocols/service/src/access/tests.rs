@@ -1,7 +1,7 @@
 //! `postgres15.json` has 200 files of rules, what `pg_hba_file_rules` of a PostgreSQL 15 said of each, and whom it let in.
 
 use super::*;
-use proto::tls::Protection;
+use proto::Protection;
 use serde_json::Value as Json;
 use std::net::{IpAddr, SocketAddr};
 

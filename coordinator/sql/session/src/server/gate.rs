@@ -2,7 +2,7 @@
 
 use super::SqlServer;
 use futures::future::BoxFuture;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Error, Result};
 use service::{Authentication, Connector, SqlSession, Startup, input};
 use std::sync::Arc;

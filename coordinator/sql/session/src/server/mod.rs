@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use gateway::Cluster;
 use parking_lot::Mutex;
 use planner::Engine;
-use proto::tls::Origin;
+use proto::Origin;
 use proto::{Clock, Result, Rng, SqlState};
 use registry::{SessionRegistry, Signal};
 use service::access::Claim;

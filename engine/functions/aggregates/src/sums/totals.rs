@@ -13,7 +13,7 @@ use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use functions::numbers::digits;
 use functions::raise;
 use kernels::UNREAD;
-use proto::numeric::POWERS;
+use numeric_bytes::POWERS;
 use std::hint::black_box;
 use std::sync::Arc;
 use types::numeric::{Decimal, Integer, Moments, Numbers, Numeric, Word, computed};

@@ -4,7 +4,7 @@ use arrow::array::{Array, ArrayRef, AsArray, BinaryViewArray, Decimal128Array, S
 use arrow::buffer::{Buffer, MutableBuffer, NullBuffer, ScalarBuffer};
 use arrow::datatypes::{Decimal128Type, Field, UInt16Type};
 use kernels::Kernels;
-use proto::numeric::{POWERS, read_view};
+use numeric_bytes::{POWERS, read_view};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(crate) fn to_doubles(values: &BinaryViewArray) -> Option<Vec<f64>> {
 pub(super) fn trimmed(values: &BinaryViewArray) -> BinaryViewArray {
     let mut views = MutableBuffer::from(values.views().to_vec());
     if !Kernels::best().trim_numerics(views.typed_data_mut()) {
-        return proto::numeric::trimmed(values);
+        return numeric_bytes::trimmed(values);
     }
     BinaryViewArray::new(ScalarBuffer::from(views), Vec::<Buffer>::new(), values.nulls().cloned())
 }
@@ -66,7 +66,7 @@ mod tests {
             let mut column = NumericBuilder::with_capacity(19);
             (0..19).for_each(|_| column.append(&value));
             let column = column.finish().as_binary_view().clone();
-            let (views, short) = (column.views().inner().typed_data::<u64>(), proto::numeric::trimmed(&column));
+            let (views, short) = (column.views().inner().typed_data::<u64>(), numeric_bytes::trimmed(&column));
             assert_eq!(trimmed(&column), short, "{value}");
             for (name, kernels) in Kernels::available().into_iter().chain([("scalar", Kernels::SCALAR)]) {
                 let mut copy = views.to_vec();
@@ -75,7 +75,7 @@ mod tests {
                     "{name}: {value}"
                 );
                 for (min, max) in [(0, 0), (0, 2), (2, 2), (1, 3), (0, 16)] {
-                    let read = proto::numeric::read(column.value(0)).filter(|(_, scale)| (min..=max).contains(scale));
+                    let read = numeric_bytes::read(column.value(0)).filter(|(_, scale)| (min..=max).contains(scale));
                     let digits = read.and_then(|(digits, scale)| digits.checked_mul(10_i128.pow((max - scale).into())));
                     let digits = digits.filter(|digits| digits.abs() < 10_i128.pow(16 - u32::from(max % 2)));
                     let expected = [digits.map_or(UNREAD, |digits| digits as i64); 19];

@@ -1,7 +1,7 @@
 //! Logarithms of numerics in binary fixed point, without allocations. Each gives the digits and the scale that `Numeric` gives, or `None`.
 
 use arrow::datatypes::i256;
-use proto::numeric::LONG_POWERS;
+use numeric_bytes::LONG_POWERS;
 use types::numeric::{Long, LongScaled, SIGNIFICANT_DIGITS_MIN};
 
 /// The bits after the point. The last `UNSURE_BITS` of a logarithm may be wrong.

@@ -6,7 +6,6 @@
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::ColumnarValue;
-use proto::numeric;
 use tree::{Comparison, Constant, Expr, ExprKind, Test};
 use types::PgType;
 
@@ -93,7 +92,7 @@ impl Direct {
             Kind::Numeric => ScalarValue::BinaryView(match value {
                 Value::Decimal(digits, scale) => {
                     let mut bytes = Vec::new();
-                    numeric::write(digits, scale, &mut bytes);
+                    numeric_bytes::write(digits, scale, &mut bytes);
                     Some(bytes)
                 }
                 _ => None,
@@ -151,7 +150,7 @@ impl Value {
             ScalarValue::Float64(value) => value.map(Value::Float),
             ScalarValue::BinaryView(None) => None,
             ScalarValue::BinaryView(Some(ref bytes)) => {
-                let (digits, scale) = numeric::read(bytes)?;
+                let (digits, scale) = numeric_bytes::read(bytes)?;
                 Some(Value::Decimal(digits, scale))
             }
             _ => return None,

@@ -16,7 +16,7 @@
 //! producer that has not ended, and DataFusion's exchange holds its inputs up only while no stream is empty: so that
 //! producer goes on, whatever other readers do, until it waits for rows itself, of an exchange below it. Below the last are
 //! scans, which wait for nobody: fragments of a shuffle take no turns (`admission`), and gRPC calls between nodes share no
-//! window that those which rest could use up (`proto::wire`). In what order a reader takes its inputs plays no part.
+//! window that those which rest could use up (`network::wire`). In what order a reader takes its inputs plays no part.
 //!
 //! What that costs. Rows for readers that are busy elsewhere pile up while another reads on. They count as memory of
 //! the query and spill, as in DataFusion's exchanges; when all readers rest, so do the scans.

@@ -3,7 +3,7 @@
 
 use crate::TimeZone;
 use crate::calendar::{US_PER_DAY, US_PER_SECOND, civil_from_days};
-use proto::numeric::POWERS;
+use numeric_bytes::POWERS;
 use std::ops::Range;
 
 pub(super) const SLOT_BYTES: usize = 32;

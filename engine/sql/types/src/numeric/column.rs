@@ -8,7 +8,7 @@ use arrow::array::{
 use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Decimal256Type, Int64Type, i256};
-use proto::numeric::{LONG_POWERS, ViewMaker, read_long, read_view};
+use numeric_bytes::{LONG_POWERS, ViewMaker, read_long, read_view};
 use proto::{Error, Result};
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! A `numeric` to the bytes that a column holds (`proto::numeric`), and back.
+//! A `numeric` to the bytes that a column holds (`numeric_bytes`), and back.
 
 use super::integer::power_of_ten;
 use super::{Decimal, Integer, Numeric};
-use proto::numeric::{self, INFINITY, NAN, NEGATIVE_INFINITY, Number};
+use numeric_bytes::{INFINITY, NAN, NEGATIVE_INFINITY, Number};
 use proto::{Error, Result};
 
 impl Numeric {
@@ -13,7 +13,7 @@ impl Numeric {
             Numeric::Infinity => INFINITY,
             Numeric::NaN => NAN,
             Numeric::Finite(Decimal { digits: Integer::Small(digits), scale }) => {
-                return numeric::write(*digits, *scale as u16, out);
+                return numeric_bytes::write(*digits, *scale as u16, out);
             }
             Numeric::Finite(decimal) => return write_large(decimal, out),
         };
@@ -23,7 +23,7 @@ impl Numeric {
     /// # Errors
     /// Internal for bytes that `write_key` has not made.
     pub fn from_key(bytes: &[u8]) -> Result<Numeric> {
-        if let Some((digits, scale)) = numeric::read_long(bytes) {
+        if let Some((digits, scale)) = numeric_bytes::read_long(bytes) {
             return Ok(Numeric::Finite(Decimal::new(Integer::from_i256(digits), scale.into())));
         }
         match bytes.first() {
@@ -56,5 +56,5 @@ fn write_large(decimal: &Decimal, out: &mut Vec<u8>) {
     let pair = |digits: &[u8]| (digits[0] - b'0') * 10 + digits.get(1).map_or(0, |digit| digit - b'0');
     let (first, rest) = digits.split_at(alone.unsigned_abs() as usize);
     let pairs = first.iter().map(|digit| digit - b'0').chain(rest.chunks(2).map(pair)).collect::<Vec<u8>>();
-    numeric::write_pairs(decimal.digits.signum() < 0, exponent, &pairs, decimal.scale as u16, out);
+    numeric_bytes::write_pairs(decimal.digits.signum() < 0, exponent, &pairs, decimal.scale as u16, out);
 }

@@ -142,7 +142,7 @@ impl Numeric {
         let (few, many): ([u16; 5], Vec<u16>);
         let mut groups = match digits.to_i128().and_then(|digits| u64::try_from(digits.unsigned_abs()).ok()) {
             Some(word) => {
-                few = std::array::from_fn(|at| (word / proto::numeric::POWERS[16 - 4 * at] % 10_000) as u16);
+                few = std::array::from_fn(|at| (word / numeric_bytes::POWERS[16 - 4 * at] % 10_000) as u16);
                 &few[few.iter().take_while(|group| **group == 0).count()..]
             }
             None => {

@@ -3,7 +3,7 @@
 use super::integer::POWERS as WIDE_POWERS;
 use arrow::array::ArrowNativeTypeOp;
 use arrow::datatypes::i256;
-use proto::numeric::{LONG_POWERS, POWERS};
+use numeric_bytes::{LONG_POWERS, POWERS};
 use std::ops::{BitXor, Shl, Shr};
 
 /// A signed integer. An operation gives `None` if its result does not fit.

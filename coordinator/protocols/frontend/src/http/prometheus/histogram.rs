@@ -11,9 +11,9 @@
 
 use super::STALE_BITS;
 use crate::http::answer::invalid;
+use network::wire::prometheus as wire;
 use promql::{Histogram, ResetHint};
 use proto::protobuf::{Decoded, Malformed, Value, signed};
-use proto::wire::prometheus as wire;
 use proto::{Error, Result};
 
 /// Of one histogram. The SDKs of OpenTelemetry make at most 320 by default.

@@ -73,7 +73,7 @@ impl SqlServer {
 }
 
 impl Connector for SqlServer {
-    fn authentication(&self, user: &str, _database: &str, _origin: &proto::tls::Origin) -> Authentication {
+    fn authentication(&self, user: &str, _database: &str, _origin: &proto::Origin) -> Authentication {
         match user {
             "trusty" => Authentication::Trust,
             "alice" => Authentication::Scram { verifier: self.alice.clone(), known: true },

@@ -80,7 +80,7 @@ impl Exclusion {
         let (mut values, mut keys) = (values.to_vec(), Vec::new());
         for (at, item) in self.items.iter().enumerate().filter(|(at, _)| !self.is_period(*at)) {
             values[at] = fitted_array(&self.index.name, &item.ty, &values[at], TimeContext::UTC)?;
-            let key = proto::numeric::comparable(&lowering::key_array(&item.ty, &item.ty.folded(&values[at]))?);
+            let key = numeric_bytes::comparable(&lowering::key_array(&item.ty, &item.ty.folded(&values[at]))?);
             let converter = RowConverter::new(vec![SortField::new(key.data_type().clone())]).map_err(internal)?;
             keys.push(converter.convert_columns(&[key]).map_err(internal)?);
         }

@@ -58,7 +58,7 @@ impl Repeats {
 
 async fn pairs(incoming: &Spool, places: &[usize]) -> Result<Spool> {
     let keys = incoming.mapped(|rows| {
-        let key = places.iter().map(|place| proto::numeric::comparable(rows.column(*place)));
+        let key = places.iter().map(|place| numeric_bytes::comparable(rows.column(*place)));
         batch_of(key.chain(rows.columns().last().cloned()))
     });
     let sorted = keys.await?.sorted(places.len() + 1).await?;

@@ -8,7 +8,7 @@ use datafusion::logical_expr::Operator;
 use functions::numbers::digits::of_numerics;
 use functions::numbers::float_digits::significant_digits;
 use kernels::{Kernels, UNREAD};
-use proto::numeric::{POWERS, read_view};
+use numeric_bytes::{POWERS, read_view};
 use std::cmp::Ordering;
 use std::sync::Arc;
 use types::numeric::{Rounding, Word};

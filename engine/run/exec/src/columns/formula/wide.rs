@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::i256;
 use datafusion::logical_expr::Operator;
-use proto::numeric::ViewMaker;
+use numeric_bytes::ViewMaker;
 use std::cmp::Ordering;
 use std::sync::Arc;
 use types::numeric::{Fixed, Long, Numbers, Rounding, Scaled};
