@@ -11,7 +11,7 @@ fn operators(file: &File) -> impl Iterator<Item = &str> {
 }
 
 pub fn operators_are_classified(tree: &Tree) -> Vec<String> {
-    let upstream = &tree.file("engine/plan/semantics/src/plans/class/upstream.rs").unwrap().text;
+    let upstream = &tree.file("engine/semantics/src/plans/class/upstream.rs").unwrap().text;
     let mut found = Vec::new();
     for file in engine(tree).filter(|file| !file.text.contains("fn downcast_delegate")) {
         let has_class = |name| {
@@ -31,7 +31,8 @@ pub fn no_names_compared(tree: &Tree) -> Vec<String> {
     let aggregates = table.split(" = \"").skip(1).filter_map(|rest| rest.split('"').next()).collect::<Vec<_>>();
     let mut found = Vec::new();
     for file in engine(tree) {
-        let has_rules = file.is_under("engine/plan/") || file.is_under("engine/run/");
+        let has_rules =
+            ["semantics", "lowering", "plan", "run"].iter().any(|it| file.is_under(&format!("engine/{it}/")));
         let is_name = |text: &&str| (text.ends_with("Exec") && *text != "Exec") || ours.contains(text);
         let only_shows = |line: &str| line.contains("operator_methods!") || line.contains("debug_struct");
         for (number, line) in file.product_lines().filter(|(_, line)| !only_shows(line)) {
