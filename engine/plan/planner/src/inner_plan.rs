@@ -1,6 +1,7 @@
 //! Inner plans of sub-queries that are run for outer rows (`subqueries`): planned and cut as a statement's own plan is, at the
 //! same snapshot. What they use of the outer row goes along with their fragments, as results of scalar sub-queries do.
 
+use crate::apply::{ApplyExec, InnerPlans};
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::exchange::remote::RemoteExec;
@@ -15,7 +16,7 @@ use datafusion::logical_expr::LogicalPlan;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
 use optimizer::rewrites::stages::{self, Purpose};
-use optimizer::rewrites::subqueries::{ApplyExec, InnerPlans, TableOf};
+use optimizer::rewrites::subqueries::TableOf;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, replace_up};
 use std::sync::Arc;

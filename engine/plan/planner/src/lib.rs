@@ -13,7 +13,7 @@
 //!    back. `explain` shows such a plan, with the `titles` that PostgreSQL's users know.
 //!
 //! Three kinds of operators have further plans made while they run: those of `prometheus`, those of subqueries
-//! (`inner_plan`), and those of `exec::widening` (`engine/attempts`).
+//! (`apply`, `inner_plan`), and those of `exec::widening` (`engine/attempts`).
 //!
 //! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).
 //!
@@ -25,6 +25,7 @@
 //! - Every query returns the same rows with push-down on and off.
 //! - No statement can reach a file or an address from here. Nodes are reached through `proto::NodeQueries`.
 
+mod apply;
 mod bindable;
 mod choices;
 pub mod constant_exchange;

@@ -194,7 +194,7 @@ impl ExtensionPlanner for OwnNodes {
             .or_else(|| prometheus::physical(node, inputs, context));
         match operator {
             Some(operator) => Box::pin(ready(operator.map(Some))),
-            None => optimizer::rewrites::subqueries::physical(planner, node, inputs, session, &CutInnerPlans),
+            None => crate::apply::physical(planner, node, inputs, session, &CutInnerPlans),
         }
     }
 }

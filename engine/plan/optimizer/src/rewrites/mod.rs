@@ -2,7 +2,7 @@
 //!
 //! A rewrite's file is named after its entry function. Its comment has a query, a sketch of the plan before and after, in which inputs
 //! are indented below their operator, and the conditions under which it is valid. [`rule`] makes DataFusion's rules of such functions.
-mod effects;
+pub mod effects;
 mod expressions;
 pub mod fallback;
 mod filters;
@@ -12,7 +12,7 @@ pub mod joins;
 pub mod meaning;
 pub mod narrow_catalog_scans;
 pub mod order;
-mod prune_columns;
+pub mod prune_columns;
 pub mod rule;
 pub mod share_subplans;
 pub mod stages;

@@ -1,6 +1,7 @@
 //! Plans the attempts of a `WideningExec` while its statement runs. In a cached statement, each has a template of its own.
 
 use super::planning::{finished, limit_scans, state};
+use crate::apply::ApplyExec;
 use crate::context::Scope;
 use crate::cut::fragment;
 use crate::parameters::{TemplateValues, filled_in};
@@ -12,7 +13,6 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use exec::widening::{Attempt, AttemptPlanner, WideningExec};
 use futures::future::BoxFuture;
-use optimizer::rewrites::subqueries::ApplyExec;
 use semantics::plans::{Plan, any_node};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

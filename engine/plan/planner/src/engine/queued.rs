@@ -2,13 +2,13 @@
 
 use super::planning::{Planned, Work};
 use super::{Engine, Prepared};
+use crate::apply::ApplyExec;
 use crate::context::QueryContext;
 use crate::exchange::direct::{Direct, TextForm};
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Expr;
 use futures::{StreamExt, stream};
-use optimizer::rewrites::subqueries::ApplyExec;
 use proto::{Error, Result};
 use resources::queue::{Profile, Query};
 use resources::workers::Rows;

@@ -1,9 +1,9 @@
 //! Whether a plan that was cut calls the session, and when.
 
+use crate::apply::ApplyExec;
 use crate::cut::makes_call;
 use crate::prometheus::PromqlExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use optimizer::rewrites::subqueries::ApplyExec;
 use resources::cooperative::is_row_by_row;
 use semantics::host::HostFunction;
 use semantics::plans::Plan;

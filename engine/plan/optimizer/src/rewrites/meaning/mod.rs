@@ -8,4 +8,4 @@ mod gap_neighbors;
 mod gap_series;
 pub(super) mod keep_null_types;
 pub(super) mod restore_union_names;
-pub(super) mod wrap_window_calls;
+pub mod wrap_window_calls;

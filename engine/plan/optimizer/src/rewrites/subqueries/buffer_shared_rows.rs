@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 /// With the rows and their readers, it owns the buffer. Without them, it reads it.
 #[derive(Debug, Clone)]
-pub(super) struct Buffered {
+pub struct Buffered {
     buffer: Arc<MaterializedCteBuffer>,
     /// It is bound once, because the buffer reserves memory for each scan that was bound to it.
     scan: Arc<MaterializedCteScanExec>,
@@ -100,7 +100,7 @@ fn has_scan(plan: &LogicalPlan) -> bool {
 }
 
 /// Whether it scans shared rows that it does not compute.
-pub(super) fn has_unbound_scan(plan: &LogicalPlan) -> bool {
+pub fn has_unbound_scan(plan: &LogicalPlan) -> bool {
     let mut computed = Vec::new();
     has_node(plan, &mut |node| {
         if let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) = node {
@@ -111,7 +111,7 @@ pub(super) fn has_unbound_scan(plan: &LogicalPlan) -> bool {
 }
 
 /// Whether an inner plan reads shared rows of a plan around it.
-pub(super) fn reads_buffer(plan: &LogicalPlan) -> bool {
+pub fn reads_buffer(plan: &LogicalPlan) -> bool {
     has_node(plan, &mut |node| matches!(node, LogicalPlan::Extension(own) if own.node.as_any().is::<Buffered>()))
 }
 

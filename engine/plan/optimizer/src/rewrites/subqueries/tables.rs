@@ -41,7 +41,7 @@ impl Tables {
 }
 
 /// Whether `plan` only chooses rows and columns of a hypertable, and `expr` is its time column.
-pub(crate) fn is_stored_time(expr: &Expr, plan: &LogicalPlan, table_of: TableOf) -> bool {
+pub fn is_stored_time(expr: &Expr, plan: &LogicalPlan, table_of: TableOf) -> bool {
     let Some(at) = expr.try_as_col().and_then(|column| plan.schema().maybe_index_of_column(column)) else {
         return false;
     };

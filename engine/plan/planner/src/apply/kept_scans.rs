@@ -3,12 +3,12 @@
 //! All runs read at one snapshot, and a scan depends on the outer row only through its filters. These are hints: the operator above the
 //! scan has them too. So the scan without such hints has all the rows that any run needs.
 
-use crate::rewrites::subqueries::node::Apply;
-use crate::rewrites::subqueries::tables::TableOf;
 use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::datasource::{MemTable, provider_as_source};
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, TableScan};
+use optimizer::rewrites::subqueries::node::Apply;
+use optimizer::rewrites::subqueries::tables::TableOf;
 use semantics::plans::{any_node, replace_nodes};
 use std::sync::Arc;
 

@@ -5,15 +5,6 @@
 use super::given::{self, Source};
 use super::references::{position_of, resolved};
 use super::{Query, Stage, declined};
-use crate::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
-use crate::rewrites::meaning::wrap_window_calls::wrap_window_calls;
-use crate::rewrites::prune_columns::prune_columns;
-use crate::rewrites::rule::logical;
-use crate::rewrites::subqueries::buffer_shared_rows::has_unbound_scan;
-use crate::rewrites::subqueries::columns::{MARK, extended};
-use crate::rewrites::subqueries::node::Apply;
-use crate::rewrites::subqueries::outer::{moved_to, reads_row};
-use crate::rewrites::subqueries::tables::TableOf;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -26,6 +17,15 @@ use datafusion::logical_expr::{
     cast, lit,
 };
 use functions::effects::Rewrite;
+use optimizer::rewrites::meaning::equate_signed_zeros::equate_signed_zeros;
+use optimizer::rewrites::meaning::wrap_window_calls::wrap_window_calls;
+use optimizer::rewrites::prune_columns::prune_columns;
+use optimizer::rewrites::rule::logical;
+use optimizer::rewrites::subqueries::buffer_shared_rows::has_unbound_scan;
+use optimizer::rewrites::subqueries::columns::{MARK, extended};
+use optimizer::rewrites::subqueries::node::Apply;
+use optimizer::rewrites::subqueries::outer::{moved_to, reads_row};
+use optimizer::rewrites::subqueries::tables::TableOf;
 use semantics::plans::effects::expr_may;
 use semantics::plans::in_order::{in_order, is_in_order};
 use semantics::plans::shared_rows::is_scan_of;

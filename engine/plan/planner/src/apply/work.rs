@@ -1,10 +1,9 @@
 //! One execution of an `Apply`. It takes outer rows until enough of their values are new, has the inner plan run for those, and hands
 //! the rows on in their order.
 
-use crate::rewrites::subqueries::exec::Shape;
-use crate::rewrites::subqueries::found::{Found, outcome};
-use crate::rewrites::subqueries::node::Kind;
-use crate::rewrites::subqueries::runs::{Inner, Run};
+use crate::apply::exec::Shape;
+use crate::apply::found::{Found, outcome};
+use crate::apply::runs::{Inner, Run};
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 use arrow::row::{RowConverter, Rows, SortField};
@@ -17,6 +16,7 @@ use datafusion::physical_plan::metrics::Count;
 use functions::options::shortcuts;
 use futures::StreamExt;
 use futures::stream::Fuse;
+use optimizer::rewrites::subqueries::node::Kind;
 use proto::Shortcut;
 use resources::memo::{Key, Memo, Part};
 use std::collections::VecDeque;
@@ -47,7 +47,7 @@ pub struct Work {
     memo: Memo,
     /// Of rows that are on their way.
     memory: MemoryReservation,
-    /// As [`crate::rewrites::subqueries::ApplyExec::counts`].
+    /// As [`crate::apply::ApplyExec::counts`].
     counts: [Count; 3],
 }
 

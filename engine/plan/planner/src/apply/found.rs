@@ -1,12 +1,12 @@
 //! Puts the inner rows that were found beside their outer rows.
 
-use crate::rewrites::subqueries::node::Kind;
 use arrow::array::{RecordBatch, StringArray, StructArray, UInt32Array, new_null_array};
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{HashMap, Result};
 use functions::error::from_datafusion;
 use functions::raise;
 use functions::scalar::copies::Copies;
+use optimizer::rewrites::subqueries::node::Kind;
 use resources::memo::Part;
 use std::collections::VecDeque;
 use std::ops::Range;

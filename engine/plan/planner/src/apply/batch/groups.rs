@@ -3,8 +3,6 @@
 use super::declined;
 use super::numbered::{Numbered, Rewriter, named};
 use super::widening::open_range;
-use crate::rewrites::subqueries::answer::{grouped, over_no_rows};
-use crate::rewrites::subqueries::outer::once;
 use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::float_semantics::has_float_leaf;
@@ -18,6 +16,8 @@ use datafusion::logical_expr::{
 };
 use functions::internal::column_type::typed_like;
 use functions::keys::canonical::{CANONICAL, has_intervals};
+use optimizer::rewrites::subqueries::answer::{grouped, over_no_rows};
+use optimizer::rewrites::subqueries::outer::once;
 use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
 use std::sync::Arc;

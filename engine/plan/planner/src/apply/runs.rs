@@ -2,14 +2,10 @@
 //! A run for one row gives its plan back if it has read it to its end and the plan can be reset. All other plans serve once.
 //! After some runs for single rows, the further ones read small tables from memory.
 
-use crate::rewrites::fallback::give_up_if_internal;
-use crate::rewrites::subqueries::batch::{self, BatchPlan};
-use crate::rewrites::subqueries::idle_plans::{IdlePlans, UsedPlan};
-use crate::rewrites::subqueries::kept_scans;
-use crate::rewrites::subqueries::node::Apply;
-use crate::rewrites::subqueries::outer::OuterRows;
-use crate::rewrites::subqueries::pace::Pace;
-use crate::rewrites::subqueries::tables::TableOf;
+use crate::apply::batch::{self, BatchPlan};
+use crate::apply::idle_plans::{IdlePlans, UsedPlan};
+use crate::apply::kept_scans;
+use crate::apply::pace::Pace;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::{DataFusionError, Result};
@@ -23,6 +19,10 @@ use functions::options::shortcuts;
 use functions::raise;
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use optimizer::rewrites::fallback::give_up_if_internal;
+use optimizer::rewrites::subqueries::node::Apply;
+use optimizer::rewrites::subqueries::outer::OuterRows;
+use optimizer::rewrites::subqueries::tables::TableOf;
 use parking_lot::Mutex;
 use proto::{Error, Shortcut, SqlState};
 use resources::cooperative::Scheduling;

@@ -7,10 +7,8 @@
 use super::numbered::{Numbered, Rewriter};
 use super::references::{reference, resolved, substituted};
 use super::{Inputs, Query, Stage};
-use crate::rewrites::subqueries::answer::grouped;
-use crate::rewrites::subqueries::pace::RUNS_PER_PLAN;
-use crate::rewrites::subqueries::runs::Run;
-use crate::rewrites::subqueries::tables::{TableOf, is_stored_time};
+use crate::apply::pace::RUNS_PER_PLAN;
+use crate::apply::runs::Run;
 use aggregates::Kind;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{and_not, cast, concat_batches, filter, filter_record_batch, is_not_null};
@@ -25,6 +23,8 @@ use datafusion::logical_expr::{
 use datafusion::physical_expr::PhysicalExpr;
 use exec::widening::{GROWTH, Verdict, widen};
 use futures::TryStreamExt;
+use optimizer::rewrites::subqueries::answer::grouped;
+use optimizer::rewrites::subqueries::tables::{TableOf, is_stored_time};
 use semantics::plans::{all_columns, filtered};
 use semantics::security::is_barrier;
 use std::sync::Arc;

@@ -3,12 +3,12 @@
 
 use super::declined;
 use super::numbered::{Numbered, Rewriter, named};
-use crate::rewrites::subqueries::columns::extended;
 use datafusion::common::{JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, JoinConstraint, LogicalPlan, when};
 use datafusion::optimizer::OptimizerRule;
 use datafusion::optimizer::extract_equijoin_predicate::ExtractEquijoinPredicate;
+use optimizer::rewrites::subqueries::columns::extended;
 use std::sync::Arc;
 
 impl Rewriter<'_> {

@@ -2,7 +2,6 @@
 
 use super::Inputs;
 use super::numbered::named;
-use crate::rewrites::subqueries::columns::MARK;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use async_trait::async_trait;
@@ -11,6 +10,7 @@ use datafusion::common::{Column, Result};
 use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan, TableType};
+use optimizer::rewrites::subqueries::columns::MARK;
 use semantics::plans::{Plan, all_columns, projected, replace_up};
 use std::sync::Arc;
 

@@ -1,10 +1,8 @@
 //! From the logical node to the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
 //! statement.
 
-use crate::rewrites::subqueries::buffer_shared_rows::{Buffered, buffer_shared_rows};
-use crate::rewrites::subqueries::exec::ApplyExec;
-use crate::rewrites::subqueries::node::Apply;
-use crate::rewrites::subqueries::runs::{Inner, InnerPlans};
+use crate::apply::exec::ApplyExec;
+use crate::apply::runs::{Inner, InnerPlans};
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -12,6 +10,8 @@ use datafusion::logical_expr::UserDefinedLogicalNode;
 use datafusion::physical_planner::PhysicalPlanner;
 use functions::raise;
 use futures::future::BoxFuture;
+use optimizer::rewrites::subqueries::buffer_shared_rows::{Buffered, buffer_shared_rows};
+use optimizer::rewrites::subqueries::node::Apply;
 use proto::Error;
 use semantics::as_of::with_own_nodes;
 use semantics::plans::Plan;

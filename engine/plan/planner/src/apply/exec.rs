@@ -1,11 +1,7 @@
 //! The operator of an `Apply`. `work` does what it stands for.
 
-use crate::rewrites::effects::keep_effects::has_effects;
-use crate::rewrites::subqueries::buffer_shared_rows::reads_buffer;
-use crate::rewrites::subqueries::endless::may_be_endless;
-use crate::rewrites::subqueries::node::{Apply, Kind};
-use crate::rewrites::subqueries::runs::Inner;
-use crate::rewrites::subqueries::work::Work;
+use crate::apply::runs::Inner;
+use crate::apply::work::Work;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
@@ -20,6 +16,10 @@ use datafusion::physical_plan::{
 use functions::effects::Rewrite;
 use functions::raise;
 use futures::stream;
+use optimizer::rewrites::effects::keep_effects::has_effects;
+use optimizer::rewrites::subqueries::buffer_shared_rows::reads_buffer;
+use optimizer::rewrites::subqueries::endless::may_be_endless;
+use optimizer::rewrites::subqueries::node::{Apply, Kind};
 use proto::Error;
 use resources::memo::Part;
 use semantics::plans::Plan;

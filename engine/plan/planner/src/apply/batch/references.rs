@@ -2,14 +2,14 @@
 
 use super::Stage;
 use super::numbered::{Rewriter, named};
-use crate::rewrites::subqueries::node::Apply;
-use crate::rewrites::subqueries::outer::{outer_position, reads_row};
 use arrow::datatypes::Field;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::{split_binary, split_conjunction};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator, ScalarUDF};
 use functions::effects::Rewrite;
+use optimizer::rewrites::subqueries::node::Apply;
+use optimizer::rewrites::subqueries::outer::{outer_position, reads_row};
 use semantics::host::{HostFunction, calls};
 use semantics::plans::effects::{all_nodes, node_may};
 use semantics::plans::{any_expr, filtered, replace_columns, replace_up};
