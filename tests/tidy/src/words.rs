@@ -25,6 +25,11 @@ const HOMES: &[Home] = &[
         ],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/network/src/wire/"] },
+    // DataFusion's walks are compiled again for each closure. The first two crates lie below `semantics`.
+    Home {
+        words: &["TreeNode,", "TreeNode}", "TreeNode;", "_with_subqueries(", "map_subqueries(", "map_expressions("],
+        homes: &["engine/functions/scalar/", "engine/resources/", "engine/semantics/src/plans/walk.rs"],
+    },
     // They detach threads that are ending, which can crash the process. See `proto::shutdown`.
     Home { words: &["shutdown_background", "shutdown_timeout"], homes: &["nowhere"] },
     Home { words: &["sqlparser"], homes: &["nowhere"] },

@@ -6,12 +6,13 @@ use arrow::compute::kernels::zip::zip;
 use arrow::compute::{and_kleene, is_null, or_kleene};
 use arrow::datatypes::{DataType, FieldRef, Schema};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::expressions::BinaryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::effects::{Rewrite, may_physical};
+use semantics::plans::TreeWalk;
 use std::fmt;
 use std::sync::Arc;
 

@@ -3,10 +3,11 @@
 //! Analysis adds some too, as it moves the left operand of `ANY` or `ALL` into the subquery. So the plan is measured before and after it.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::LogicalPlan;
 use functions::error::raise;
 use proto::{Error, SqlState};
+use semantics::plans::{PlanWalk, TreeWalk};
 
 const DEPTH_MAX: usize = 20;
 
@@ -20,5 +21,5 @@ fn check_at(plan: &LogicalPlan, depth: usize) -> Result<TreeNodeRecursion> {
         let message = format!("subqueries in expressions are nested more than {DEPTH_MAX} levels deep");
         return Err(raise(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).hint("Write some of them as joins.")));
     }
-    plan.apply(|node| node.apply_subqueries(|subquery| check_at(subquery, depth + 1)))
+    plan.apply(|node| node.visit_subqueries(&mut |subquery| check_at(subquery, depth + 1)))
 }

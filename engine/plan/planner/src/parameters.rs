@@ -1,13 +1,14 @@
 //! Replaces the parameters of a whole logical plan. `parameter::placeholder` does so for an expression.
 
 use datafusion::catalog::Session;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{ParamValues, Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use exec::parameter::placeholder::{opaque, renumbered, valued};
 use optimizer::rewrites::subqueries::Apply;
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ pub(crate) fn with_literals(plan: LogicalPlan, params: &ParamValues) -> Result<L
         let (value, metadata) = params.get_placeholders_with_values(id)?.into_inner();
         Ok(Transformed::yes(Expr::Literal(value, metadata)))
     };
-    let filled = plan.transform_up_with_subqueries(|node| {
+    let filled = plan.change_nested_up(&mut |node| {
         map_expressions(node, |expr| expr.transform_up(literal))?.map_data(LogicalPlan::recompute_schema)
     });
     filled.data()
@@ -39,7 +40,7 @@ pub(crate) fn filled_in(plan: LogicalPlan, values: &[ScalarValue]) -> Result<Log
     if values.is_empty() {
         return Ok(plan);
     }
-    let filled = plan.transform_up_with_subqueries(|node| {
+    let filled = plan.change_nested_up(&mut |node| {
         let node = map_inner(node, |inner| filled_in(inner, values))?;
         node.transform_data(|node| map_expressions(node, |expr| valued(expr, values)))
     });
@@ -48,7 +49,7 @@ pub(crate) fn filled_in(plan: LogicalPlan, values: &[ScalarValue]) -> Result<Log
 
 /// The plan that a template is made of. Filters of scans keep their placeholders, for each run to exclude chunks by.
 pub(crate) fn with_opaque_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let replaced = plan.transform_up_with_subqueries(|node| match node {
+    let replaced = plan.change_nested_up(&mut |node| match node {
         LogicalPlan::TableScan(_) => Ok(Transformed::no(node)),
         node => map_expressions(node, |expr| expr.transform_up(opaque)),
     });
@@ -65,7 +66,7 @@ pub(crate) fn first_equals(values: &[ScalarValue]) -> Vec<usize> {
 /// Each copy of a subplan has parameters of its own. With one parameter for equal values, the copies are alike again.
 pub(crate) fn with_equals_united(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
     let numbers = first_equals(values);
-    plan.transform_up_with_subqueries(|node| {
+    plan.change_nested_up(&mut |node| {
         map_expressions(node, |expr| expr.transform_up(|part| renumbered(part, &numbers)))
     })
     .data()
@@ -77,7 +78,7 @@ pub(crate) fn map_expressions(
     mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
 ) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&node);
-    node.map_expressions(|expr| {
+    node.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         let changed = change(expr)?;
         Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })

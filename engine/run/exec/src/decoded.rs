@@ -3,7 +3,7 @@
 use crate::pipeline::Pipeline;
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::ScalarFunctionExpr;
@@ -11,8 +11,8 @@ use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 

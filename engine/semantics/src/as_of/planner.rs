@@ -1,7 +1,7 @@
 //! Behind the optimizer, DataFusion's as-of join becomes a node of ours, and that our operator.
 
 use super::exec::{AsOfMergeExec, Columns, Matching};
-use crate::plans::{Plan, any_node};
+use crate::plans::{Plan, PlanWalk, any_node};
 use crate::{incomparable, node_methods};
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchemaRef, Result};
@@ -24,7 +24,7 @@ pub fn with_own_nodes(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
         }
         other => Ok(Transformed::no(other)),
     };
-    plan.clone().transform_up_with_subqueries(replace).data().map(Cow::Owned)
+    plan.clone().change_nested_up(&mut replace).data().map(Cow::Owned)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -1,12 +1,12 @@
 //! A call of the host as a function of DataFusion's, and how that finds the host of its statement.
 
 use super::{Answer, Callee, Host, HostCall};
+use crate::plans::TreeWalk;
 use arrow::array::{Array, ArrayRef, BooleanArray, ListArray, StructArray, UInt32Array, new_empty_array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{filter, take};
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::{
     self, ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,

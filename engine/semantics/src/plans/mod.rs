@@ -1,7 +1,7 @@
 //! What all rewrites and operators need of DataFusion's plans: searches and constructors here, and the `methods` that are the same in most
 //! operators. Each operator has a [`class`]. [`effects`] says what may be moved or repeated, [`in_order`] and [`union_in_turn`] keep
 //! an order, [`shared_rows`] are computed once, a [`computed_limit`] learns its counts while it runs, and
-//! [`size`] estimates the memory for planning.
+//! [`size`] estimates the memory for planning. Every `walk` over a plan goes through [`TreeWalk`] or [`PlanWalk`].
 
 pub mod class;
 pub mod computed_limit;
@@ -12,15 +12,17 @@ mod replace;
 pub mod shared_rows;
 pub mod size;
 pub mod union_in_turn;
+mod walk;
 
 pub use replace::{
     over_single_column, replace_columns, replace_input, replace_nodes, replace_operators, replace_physical_columns,
     replace_up,
 };
+pub use walk::{PlanWalk, Reach, TreeWalk};
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Projection};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
@@ -39,12 +41,12 @@ pub fn unordered(schema: SchemaRef, streams: usize) -> PlanProperties {
 
 /// Whether `is` holds for a node of the plan or of its subqueries.
 pub fn any_node(plan: &LogicalPlan, mut is: impl FnMut(&LogicalPlan) -> bool) -> bool {
-    has_stopped(plan.apply_with_subqueries(|node| stop_if(is(node))))
+    has_stopped(plan.visit_nested(&mut |node| stop_if(is(node))))
 }
 
 /// Whether `is` holds for one of the node's own expressions. It is not asked about their parts.
 pub fn any_expr(node: &LogicalPlan, mut is: impl FnMut(&Expr) -> bool) -> bool {
-    has_stopped(node.apply_expressions(|expr| stop_if(is(expr))))
+    has_stopped(node.visit_expressions(&mut |expr| stop_if(is(expr))))
 }
 
 /// Whether `is` holds for the expression or for one of its parts.

@@ -1,7 +1,8 @@
 //! Replaces parts of plans and expressions, for callers that need not know whether anything has changed.
 
 use super::Plan;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use crate::plans::{PlanWalk, TreeWalk};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_expr::{PhysicalExpr, expressions};
@@ -9,7 +10,7 @@ use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use std::sync::Arc;
 
 /// Replaces each node for which `new` returns another one, from the leaves up.
-pub fn replace_up<T: TreeNode>(tree: T, mut new: impl FnMut(&T) -> Result<Option<T>>) -> Result<T> {
+pub fn replace_up<T: TreeWalk>(tree: T, mut new: impl FnMut(&T) -> Result<Option<T>>) -> Result<T> {
     tree.transform_up(|node| Ok(new(&node)?.map_or(Transformed::no(node), Transformed::yes))).data()
 }
 
@@ -18,7 +19,7 @@ pub fn replace_nodes(
     plan: LogicalPlan,
     mut new: impl FnMut(&LogicalPlan) -> Result<Option<LogicalPlan>>,
 ) -> Result<LogicalPlan> {
-    plan.transform_up_with_subqueries(|node| Ok(new(&node)?.map_or(Transformed::no(node), Transformed::yes))).data()
+    plan.change_nested_up(&mut |node| Ok(new(&node)?.map_or(Transformed::no(node), Transformed::yes))).data()
 }
 
 /// Replaces each operator of type `T`.

@@ -1,7 +1,8 @@
 //! Estimates the peak of memory for optimizing a plan. A part counts each time that it is read, because the optimizer copies it.
 
+use crate::plans::{PlanWalk, TreeWalk};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
 /// This was measured on long lists.
@@ -16,7 +17,7 @@ pub fn plan_bytes(plan: &LogicalPlan) -> Result<usize> {
     let mut bytes = 0_usize;
     plan.apply(|node| {
         bytes = bytes.saturating_add(OPERATOR_BYTES + node.schema().fields().len() * FIELD_BYTES);
-        node.apply_expressions(|expr| {
+        node.visit_expressions(&mut |expr| {
             bytes = bytes.saturating_add(expr_bytes(expr)?);
             Ok(TreeNodeRecursion::Continue)
         })

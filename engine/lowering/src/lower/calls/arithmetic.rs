@@ -9,12 +9,12 @@ use crate::lower::context::Context;
 use crate::lower::expression::folding::folded;
 use crate::lower::value::Value;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{Expr, Operator, binary_expr};
 use functions::numbers::money::{CENTS, OF_CENTS};
 use functions::types::{NUMERIC, as_decimal};
+use semantics::plans::TreeWalk;
 use types::PgType;
 
 /// `function` is the implementation that the signature names.

@@ -2,12 +2,13 @@
 
 use super::scalar::expression;
 use crate::lower::context::Context;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::casts::cast::TIME_CASTS;
+use semantics::plans::TreeWalk;
 use std::sync::Arc;
 use tree::ExprKind;
 

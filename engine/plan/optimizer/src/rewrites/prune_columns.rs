@@ -15,7 +15,7 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::OptimizerConfig;
 use datafusion::optimizer::optimize_projections::OptimizeProjections;
-use semantics::plans::any_node;
+use semantics::plans::{PlanWalk, any_node};
 use std::sync::Arc;
 
 pub fn prune_columns() -> LogicalRule {
@@ -31,7 +31,7 @@ fn update_schemas(
     if !any_node(&pruned.data, |node| !matches!(node, LogicalPlan::TableScan(_)) && node.inputs().is_empty()) {
         return Ok(pruned);
     }
-    pruned.transform_data(|plan| plan.transform_up_with_subqueries(update_schema))
+    pruned.transform_data(|plan| plan.change_nested_up(&mut update_schema))
 }
 
 fn update_schema(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {

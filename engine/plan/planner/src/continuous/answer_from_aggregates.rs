@@ -15,7 +15,7 @@ use super::matching::{self, Match};
 use crate::context::{Aggregates, Relation, Scope};
 use crate::scans::references::{name_of, reference};
 use crate::state::unsealed;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
@@ -26,7 +26,7 @@ use hyperfunctions::Accuracy;
 use optimizer::rewrites::stages;
 use proto::{Error, Shortcut, TableId, TimeRanges};
 use semantics::continuous::in_ranges;
-use semantics::plans::{any_node, filtered};
+use semantics::plans::{PlanWalk, TreeWalk, any_node, filtered};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use tree::{Reader, RelationName};
@@ -104,7 +104,7 @@ impl<'a> Rewriter<'a> {
     }
 
     pub fn rewritten(&self, plan: LogicalPlan, freshness: Freshness) -> Result<LogicalPlan> {
-        plan.transform_down_with_subqueries(|node| {
+        plan.change_nested_down(&mut |node| {
             if let Some(aggregate) = self.reader_of(&node) {
                 if !aggregate.has_states() {
                     let rows = self.covered_rows(aggregate, node, freshness)?;

@@ -19,6 +19,7 @@ use definitions::view::ViewQuery;
 use functions::error::{from_datafusion, raise};
 use functions::options::QueryMemory;
 use proto::{Error, SqlState, TableId, TimeRanges};
+use semantics::plans::PlanWalk;
 use std::sync::Arc;
 use tree::RelationName;
 use tree::stack::with_large_stack;
@@ -203,7 +204,7 @@ pub(super) fn view_grouping(
     query.bound().map_err(raise)?.query.visit_queries(&mut |query| {
         has_groups |= matches!(&query.body, tree::Body::Select(select) if select.grouping.is_some());
     });
-    plan.apply_with_subqueries(|node| {
+    plan.visit_nested(&mut |node| {
         if let LogicalPlan::Aggregate(groups) = node {
             found = Grouping::of(groups, state, &|node| rewriter.reference(node) == Some((view, source)));
         }

@@ -4,7 +4,7 @@
 //! Only operators that treat each row of the source by itself are looked through. The rows may therefore be grouped before them.
 
 use super::guards::{Guard, behind_barrier};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, Result, TableReference};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
@@ -16,7 +16,7 @@ use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::error::raise;
 use lowering::lower::numbered_name;
 use proto::{Error, SqlState};
-use semantics::plans::{filtered, has_part, projected};
+use semantics::plans::{TreeWalk, filtered, has_part, projected};
 use std::sync::Arc;
 
 /// The relation of the source's columns. Those of joined tables have none.

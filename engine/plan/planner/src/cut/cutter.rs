@@ -19,7 +19,7 @@ use crate::exchange::shuffle::{ExchangeInput, Publication};
 use crate::exchange::subquery_results;
 use bytes::Bytes;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::config::{ConfigOptions, OptimizerOptions};
 use datafusion::physical_expr::expressions::col;
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
@@ -42,7 +42,7 @@ use optimizer::rewrites::order::forget_unique_keys::forget_unique_keys;
 use proto::{NodeName, ReplicaId, ScanChunks, Shortcut};
 use samples::{KEY, Mode, SeriesExec};
 use semantics::plans::in_order::without_in_order;
-use semantics::plans::{Plan, replace_operators, replace_up};
+use semantics::plans::{Plan, TreeWalk, replace_operators, replace_up};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

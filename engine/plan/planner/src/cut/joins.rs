@@ -15,7 +15,6 @@ use crate::exchange::build_side::{BYTES_MAX, CollectedExec, Seen};
 use crate::exchange::runtime_filter::{traced, traced_into_sides};
 use crate::exchange::runtime_inputs::{KeyFilter, Matching, Outcome, whole};
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
@@ -31,7 +30,7 @@ use exec::operators::ColumnBounds;
 use optimizer::cost::build_weight;
 use optimizer::join::{Join, Side};
 use proto::Shortcut;
-use semantics::plans::{Plan, replace_input};
+use semantics::plans::{Plan, TreeWalk, replace_input};
 use std::sync::Arc;
 
 /// How many times too high an estimate is expected to be at most.

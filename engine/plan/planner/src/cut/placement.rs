@@ -1,7 +1,7 @@
 //! Which operators can run on data nodes, and over which inputs. It decides, and changes no plan.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::repartition::RepartitionExec;
@@ -14,8 +14,8 @@ use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::Shards;
 use functions::sequences::is_of_sequences;
 use semantics::host::HostFunction;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, TreeWalk};
 
 /// Part of the plan, and where its rows are: `None` is the coordinator.
 #[derive(Clone)]

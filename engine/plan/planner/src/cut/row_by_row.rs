@@ -9,7 +9,7 @@
 
 use super::cutter::one_stream;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::physical_expr::expressions::UnKnownColumn;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -25,7 +25,7 @@ use datafusion::physical_plan::{ExecutionPlanProperties, Partitioning};
 use resources::cooperative::{in_growing_batches, in_small_batches, is_row_by_row, one_row_at_a_time};
 use semantics::host::{Effects, HostFunction};
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, any_physical_expr};
+use semantics::plans::{Plan, TreeWalk, any_physical_expr};
 use std::sync::Arc;
 use tree::LockWait;
 

@@ -10,7 +10,7 @@ use super::shuffle::{self, ExchangeInput, Publication, Started};
 use super::subquery_results;
 use crate::context::Scope;
 use bytes::Bytes;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
@@ -27,7 +27,7 @@ use exec::shuffle::SpoolExec;
 use optimizer::lineage::Traced;
 use proto::{ColumnPredicate, NodeName, PredicateKind, ReplicaId, ScanChunks, Shortcut};
 use resources::shared::Shared;
-use semantics::plans::{Plan, replace_operators};
+use semantics::plans::{Plan, TreeWalk, replace_operators};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::physical_planning_context::{ScalarSubqueryResults, SubqueryIndex};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
@@ -23,7 +23,7 @@ use exec::parameter::Slot;
 use functions::error::raise;
 use optimizer::lineage::Traced;
 use proto::{ColumnPredicate, Error};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::{Arc, OnceLock};
 
 /// Parameters travel as JSON, which is slow for long values.

@@ -3,7 +3,7 @@
 use super::tree::Value;
 use crate::exchange::remote::RemoteExec;
 use chrono::DateTime;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_plan::ExecutionPlan;
@@ -22,6 +22,7 @@ use exec::shuffle::{SpoolExec, SpoolScan};
 use functions::keys::canonical::original;
 use lowering::lower::without_numbers;
 use samples::{Goal, SeriesExec};
+use semantics::plans::TreeWalk;
 use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
 

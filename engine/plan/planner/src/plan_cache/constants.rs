@@ -7,7 +7,7 @@ use super::{Options, lists};
 use crate::parameters::{map_expressions, position};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::metadata::ScalarAndMetadata;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{InList, Placeholder};
 use datafusion::logical_expr::simplify::SimplifyContext;
@@ -25,6 +25,7 @@ use functions::scalar::{Function, Overload};
 use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
 use optimizer::rewrites::fallback::declined;
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::sync::Arc;
 
 /// Functions whose constant arguments decide their result's type, or what planners can make of the call.
@@ -107,7 +108,7 @@ pub(super) enum Keys {
 /// When a constant has no value in this run, or the plan cannot have parameters.
 pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Result<(LogicalPlan, Vec<Constant>)> {
     let mut lifter = Lifter { evaluator, constants: Vec::new(), parameters_count: 0, known: Vec::new() };
-    let lifted = plan.transform_up_with_subqueries(|node| {
+    let lifted = plan.change_nested_up(&mut |node| {
         if has_unequal_keys(&node)? {
             return Err(declined("window calls whose keys have subqueries with constants"));
         }

@@ -6,7 +6,7 @@ use crate::choices::{self, Choice};
 use crate::context::{Dependencies, Scope};
 use crate::continuous::{self, Basis, Rewritten, Window};
 use crate::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
-use datafusion::common::tree_node::{TransformedResult, TreeNode};
+use datafusion::common::tree_node::TransformedResult;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::utils::merge_schema;
@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use proto::Shortcut;
 use semantics::gapfill::node::GapFill;
 use semantics::host::{self, HostFunction};
-use semantics::plans::{any_expr, any_node};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node};
 use std::sync::Arc;
 
 pub(crate) struct GenericPlan {
@@ -147,7 +147,7 @@ fn analyzed(
 }
 
 fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState) -> Result<LogicalPlan> {
-    let finished = optimizer.optimize(analyzed, state, |_, _| {})?.transform_up_with_subqueries(|node| {
+    let finished = optimizer.optimize(analyzed, state, |_, _| {})?.change_nested_up(&mut |node| {
         let node = map_inner(node, |inner| optimized(inner, optimizer, state))?;
         node.transform_data(|node| map_expressions(node, released))
     });

@@ -17,7 +17,7 @@ use futures::future::{BoxFuture, ready};
 use optimizer::rewrites::narrow_catalog_scans::{Scan, graph_of};
 use optimizer::rewrites::subqueries::Apply;
 use proto::Shortcut;
-use semantics::plans::{Plan, any_node};
+use semantics::plans::{Plan, PlanWalk, any_node};
 use std::sync::{Arc, OnceLock};
 use tree::RelationName;
 
@@ -70,7 +70,7 @@ fn numbered(
     scans: &mut Vec<Scan>,
     rows: &Arc<OnceLock<CatalogRows>>,
 ) -> Result<LogicalPlan> {
-    let plan = plan.transform_up_with_subqueries(|node| {
+    let plan = plan.change_nested_up(&mut |node| {
         if let LogicalPlan::TableScan(scan) = &node
             && let Some(provider) = provider_of(scan)
         {

@@ -17,7 +17,7 @@ use optimizer::rewrites::joins::join_windows::partition_keys;
 use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::unique_keys;
 use proto::NodeName;
-use semantics::plans::any_node;
+use semantics::plans::{PlanWalk, any_node};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use tree::RelationName;
@@ -39,7 +39,7 @@ impl Needs {
             return Ok(None);
         }
         let (mut names, mut relations, mut has_lookup) = (HashSet::new(), Vec::new(), false);
-        plan.apply_with_subqueries(|node| {
+        plan.visit_nested(&mut |node| {
             note_deciding_columns(node, &mut names);
             if let LogicalPlan::TableScan(scan) = node {
                 relations.extend(scanned_relation(scan));

@@ -12,7 +12,7 @@ use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, Schema};
 use arrow::util::pretty::pretty_format_batches;
 use async_trait::async_trait;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use definitions::placement::slots_of;
 use definitions::view::ViewQuery;
 use definitions::{ChunkDef, ColumnDef, Hypertable, Settings, Shuffling, SpaceDimension, TableChunks, TableDef};
@@ -28,6 +28,7 @@ use proto::{
     NodeName, NodeQueries, Offer, Publisher, Publishers, QueryId, ReplicaId, Result, SlotSet, SystemClock, TableId,
     TimeRange, TimeSlicing, TxnId,
 };
+use semantics::plans::TreeWalk;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};

@@ -4,13 +4,13 @@ use super::cluster::{Cluster, hypertable, rows, statement};
 use crate::context::Scope;
 use crate::engine::tests::physical_plan;
 use crate::exchange::remote::RemoteExec;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
 use definitions::Shuffling;
 use exec::fragment::scan::ChunkScan;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 /// Names of the operators, aggregates with their mode; top-down.

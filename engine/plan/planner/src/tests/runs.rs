@@ -10,7 +10,7 @@ use arrow::array::{
     RecordBatch, StringArray, TimestampMicrosecondArray,
 };
 use arrow::datatypes::Int64Type;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::collect;
 use dice::Dice;
@@ -20,7 +20,7 @@ use exec::fragment::codec::decode;
 use exec::shuffle::Sources;
 use exec::{ChunkStore, EngineOptions};
 use proto::{Clock, CommitSeq, FragmentRequest, NodeName, QueryId, SystemClock};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use types::PgType;

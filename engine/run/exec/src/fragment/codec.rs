@@ -24,7 +24,6 @@ use crate::parameter::rows::RowsSlot;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use bytes::Bytes;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
@@ -42,7 +41,7 @@ use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
 use functions::error::{from_datafusion, raise};
 use proto::{ColumnId, Error, LastPoint, SqlState, ipc, version};
 use semantics::as_of::AsOfMergeExec;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

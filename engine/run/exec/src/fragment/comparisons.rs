@@ -4,7 +4,6 @@ use super::shards::column;
 use arrow::array::Array;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
@@ -13,6 +12,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::arrays::quantified::ANY;
 use proto::{PredicateKind, Scalar};
+use semantics::plans::TreeWalk;
 use std::sync::Arc;
 
 pub fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {

@@ -8,7 +8,6 @@ use arrow::array::{
 use arrow::compute::concat;
 use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -16,7 +15,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use proto::footprint::array_bytes;
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, replace_input};
+use semantics::plans::{Plan, TreeWalk, replace_input};
 use std::sync::Arc;
 
 /// Small batches are gathered until they have so many rows, or are so many. Each may keep whole pages in memory.

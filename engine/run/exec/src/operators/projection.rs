@@ -7,7 +7,6 @@ use super::filter::sieve::Sieve;
 use super::steps::has_steps;
 use super::substitute::{Operator, Run, SubstituteExec};
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
@@ -17,7 +16,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use functions::scalar::copies::Copies;
 use futures::StreamExt;
 use proto::{Shortcut, Shortcuts, in_place};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 pub(super) struct Projection(pub Arc<[Arc<dyn PhysicalExpr>]>);

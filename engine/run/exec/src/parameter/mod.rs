@@ -14,7 +14,7 @@ use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use bytes::Bytes;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
@@ -27,8 +27,8 @@ use proto::{Error, Scalar, ipc};
 use results::OwnResults;
 use samples::SeriesExec;
 use semantics::gapfill::GapFillExec;
-use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
+use semantics::plans::{Plan, TreeWalk};
 use std::fmt;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 
 use crate::parameter::{Slot, Values, metadata_of};
 use arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{
@@ -14,6 +14,7 @@ use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use functions::error::raise;
 use proto::Error;
+use semantics::plans::TreeWalk;
 use std::sync::Arc;
 
 pub fn parameter(number: usize, field: FieldRef) -> Expr {

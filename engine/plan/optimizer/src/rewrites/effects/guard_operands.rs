@@ -8,7 +8,7 @@
 //! that FILTER guards, because the sort comes before the filter.
 
 use datafusion::common::alias::AliasGenerator;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::AggregateFunctionParams;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -16,7 +16,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Ope
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
 use functions::internal::column_type::typed_like;
-use semantics::plans::{all_columns, any_expr, has_part, projected};
+use semantics::plans::{PlanWalk, TreeWalk, all_columns, any_expr, has_part, projected};
 use std::sync::Arc;
 
 pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
@@ -30,7 +30,7 @@ pub fn guard_operands(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result
     }
     let (columns, names) = (all_columns(&plan), NamePreserver::new(&plan));
     let mut moved = Moved { schema: &schema, aliases: config.alias_generator(), operands: Vec::new() };
-    let plan = plan.map_expressions(|expr| {
+    let plan = plan.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         Ok(moved.within(expr)?.update_data(|expr| name.restore(expr)))
     })?;

@@ -11,12 +11,13 @@ use super::place_calls::{has_call, uses_sequence};
 use arrow::array::BooleanArray;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Operator, Projection, ScalarUDF};
 use functions::scalar::{Function, Overload};
 use semantics::host::{HostFunction, calls};
 use semantics::plans::in_order::in_order;
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::sync::Arc;
 
 pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
@@ -24,23 +25,23 @@ pub fn keep_effects(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan>
         return Ok(plan);
     }
     let needs_order = has_call(&plan, |expr| calls(expr, changes_session));
-    let ordered = plan.transform_up_with_subqueries(|node| match node {
+    let ordered = plan.change_nested_up(&mut |node| match node {
         LogicalPlan::Projection(projection) if needs_order => in_turn(projection).map(Transformed::yes),
         LogicalPlan::Filter(filter) if needs_order => {
             let is_set_below = has_call(&filter.input, sets_config);
-            LogicalPlan::Filter(filter).map_expressions(|condition| after_set_config(condition, is_set_below))
+            LogicalPlan::Filter(filter).change_expressions(&mut |condition| after_set_config(condition, is_set_below))
         }
         node => Ok(Transformed::no(node)),
     });
     // Only the columns of a query in FROM can go unread.
-    let unread = ordered.data()?.transform_down_with_subqueries(|node| match node {
+    let unread = ordered.data()?.change_nested_down(&mut |node| match node {
         LogicalPlan::SubqueryAlias(_) => {
             Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
         }
         node => Ok(Transformed::no(node)),
     });
     // The rows that OFFSET skips are computed too.
-    let skipped = unread.data()?.transform_up_with_subqueries(|node| match &node {
+    let skipped = unread.data()?.change_nested_up(&mut |node| match &node {
         LogicalPlan::Limit(limit) if limit.skip.is_some() && limit.fetch.is_some() => node.map_children(kept),
         _ => Ok(Transformed::no(node)),
     });

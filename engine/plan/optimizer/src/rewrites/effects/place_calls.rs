@@ -8,7 +8,7 @@
 
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{
     Case, Expr, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Values, Volatility, ident, lit, scalar_subquery,
@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
 use functions::internal::column_type::typed_like;
 use functions::sequences::is_of_sequences;
 use semantics::host::{HostFunction, calls_session, is_called};
-use semantics::plans::{any_expr, any_node, has_part};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node, has_part};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -25,8 +25,8 @@ pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> 
     if !has_call(&plan, needs_turn) {
         return Ok(plan);
     }
-    let placed = plan.transform_up_with_subqueries(|node| match node {
-        LogicalPlan::Filter(_) => node.map_expressions(hoisted),
+    let placed = plan.change_nested_up(&mut |node| match node {
+        LogicalPlan::Filter(_) => node.change_expressions(&mut hoisted),
         LogicalPlan::Values(values) if values.values.iter().flatten().any(needs_turn) => {
             computed_by_row(values).map(Transformed::yes)
         }

@@ -9,7 +9,7 @@
 
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::config::ConfigOptions;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Operator;
@@ -23,7 +23,7 @@ use datafusion::physical_plan::joins::NestedLoopJoinExec;
 use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_projections, try_embed_projection};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use functions::effects::{Rewrite, may_physical};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use semantics::{local_operator, operator_methods};
 use std::sync::Arc;
 

@@ -6,12 +6,12 @@
 //! It is valid when no operator relies yet on the streams of the union or on their order.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_plan::union::UnionExec;
 use semantics::host::Effects;
 use semantics::plans::union_in_turn::in_turn;
-use semantics::plans::{Plan, replace_up};
+use semantics::plans::{Plan, TreeWalk, replace_up};
 use std::sync::Arc;
 
 pub fn run_unions_in_turn(plan: Plan, _: &ConfigOptions) -> Result<Plan> {

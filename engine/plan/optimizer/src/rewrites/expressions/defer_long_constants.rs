@@ -13,6 +13,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::text::padding::LONG_CONSTANT;
 use functions::{LARGE_BYTES, call};
+use semantics::plans::PlanWalk;
 
 pub fn defer_long_constants(plan: LogicalPlan, _config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     match &plan {
@@ -21,7 +22,7 @@ pub fn defer_long_constants(plan: LogicalPlan, _config: &dyn OptimizerConfig) ->
         _ => return Ok(Transformed::no(plan)),
     }
     let names = NamePreserver::new(&plan);
-    plan.map_expressions(|expr| {
+    plan.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         Ok(match is_long(&expr) || takes_long(&expr) {
             true => Transformed::yes(name.restore(counted(expr))),

@@ -5,7 +5,7 @@
 //! ```
 //! It is valid when all items can be folded to constants of one type.
 
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -15,7 +15,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use functions::internal::in_set::{LIST_ITEMS_MAX, in_set};
-use semantics::plans::{any_expr, has_part};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, has_part};
 use std::sync::Arc;
 
 pub fn hash_long_lists(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
@@ -31,7 +31,7 @@ pub fn hash_long_lists(plan: LogicalPlan, config: &dyn OptimizerConfig) -> Resul
         .with_config_options(config.options())
         .with_query_execution_start_time(config.query_execution_start_time());
     let (simplifier, names) = (ExprSimplifier::new(context.build()), NamePreserver::new(&plan));
-    plan.map_expressions(|expr| {
+    plan.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         let sets = expr.transform_up(|part| match is_long(&part) {
             // This computes the items, and takes a cast from the operand where the items can have it instead.

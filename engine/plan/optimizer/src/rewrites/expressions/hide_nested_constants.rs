@@ -7,12 +7,12 @@
 //! compare two such values. It would fail to estimate a filter above it, and not see that rows are sorted by a key that contains it.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::internal::nested_constant::nested_constant;
-use semantics::plans::{any_expr, has_part};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, has_part};
 
 pub fn hide_nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
     use LogicalPlan::{Aggregate, Projection, Sort, Window};
@@ -20,7 +20,7 @@ pub fn hide_nested_constants(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Resu
         return Ok(Transformed::no(plan));
     }
     let names = NamePreserver::new(&plan);
-    plan.map_expressions(|expr| {
+    plan.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         Ok(hidden(expr)?.update_data(|expr| name.restore(expr)))
     })

@@ -7,10 +7,11 @@
 //! It is valid when no `timestamp` constant has the microseconds of a `timestamptz` one, because DataFusion takes the two for equal.
 
 use crate::rewrites::rule::LogicalRule;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::collections::HashMap;
 
 pub fn share_common_parts(
@@ -27,7 +28,7 @@ pub fn share_common_parts(
         }
         _ => Ok(TreeNodeRecursion::Continue),
     };
-    match plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut look)))? {
+    match plan.visit_nested(&mut |node| node.visit_expressions(&mut |expr| expr.apply(&mut look)))? {
         TreeNodeRecursion::Stop => Ok(Transformed::no(plan)),
         _ if plan.exists(repeats_subquery)? => Ok(Transformed::no(plan)),
         _ => inner.rewrite(plan, config),

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use functions::casts::cast::{TIME_CASTS, convert_scalar};
 use functions::scalar::{session_now, session_zone};
 use functions::time::bucket_ranges::{implied_range, plain_call};
-use semantics::plans::replace_up;
+use semantics::plans::{PlanWalk, replace_up};
 use types::Zone;
 
 pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
@@ -27,7 +27,7 @@ pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<Lo
         filter.predicate = implied.into_iter().fold(filter.predicate, Expr::and);
         Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), changed))
     };
-    Ok(plan.transform_up_with_subqueries(with_ranges)?.data)
+    Ok(plan.change_nested_up(&mut with_ranges)?.data)
 }
 
 fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {

@@ -10,13 +10,13 @@
 
 use crate::rewrites::first_rows::guess_first_rows::{Sources, is_apply};
 use arrow::datatypes::FieldRef;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Operator, TableScan};
 use exec::widening::{Enough, Widening};
 use proto::test_mode::Threshold;
-use semantics::plans::{any_node, has_part, projected};
+use semantics::plans::{PlanWalk, TreeWalk, any_node, has_part, projected};
 use std::sync::Arc;
 
 /// Fewer are listed sooner than a second plan is made. Tests cross the limit with few.
@@ -48,7 +48,9 @@ pub fn compute_bounds_first(
         parameter(at, Arc::new(field.with_nullable(false))).map(Transformed::yes)
     };
     let rest = plan.clone().transform_up(|node| match node {
-        LogicalPlan::Filter(_) => node.map_expressions(|expr| expr.transform_down(replaced)).map(with_scan_told),
+        LogicalPlan::Filter(_) => {
+            node.change_expressions(&mut |expr| expr.transform_down(replaced)).map(with_scan_told)
+        }
         _ => Ok(Transformed::no(node)),
     })?;
     // The optimizer may have copied a subquery, and a second run of it might give another result.

@@ -11,13 +11,14 @@
 //! the session's zone, and a user's function may never return for a value that no row has.
 
 use crate::rewrites::rule::LogicalRule;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::expr_rewriter::replace_col;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, Join, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::{Rewrite, may};
+use semantics::plans::TreeWalk;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -6,12 +6,12 @@
 //! ```
 //! It is valid when the column is the same constant in all rows, no outer join can make it NULL, and the query fills no gaps.
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator};
 use functions::time::gapfill::BUCKET;
-use semantics::plans::{any_expr, any_node, has_part};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node, has_part};
 
 /// `plan` has not been analyzed, and its constants have not become parameters.
 pub fn inline_named_times(plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -23,9 +23,9 @@ pub fn inline_named_times(plan: LogicalPlan) -> Result<LogicalPlan> {
     {
         return Ok(plan);
     }
-    let replaced = plan.transform_up_with_subqueries(|node| match node {
+    let replaced = plan.change_nested_up(&mut |node| match node {
         LogicalPlan::Filter(_) | LogicalPlan::Join(_) => {
-            node.clone().map_expressions(|it| in_condition(it, &node.inputs()))
+            node.clone().change_expressions(&mut |it| in_condition(it, &node.inputs()))
         }
         _ => Ok(Transformed::no(node)),
     });

@@ -11,7 +11,7 @@
 use super::pass_barriers::pass_barriers;
 use crate::rewrites::rule::LogicalRule;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, Join, LogicalPlan};
 use datafusion::optimizer::OptimizerConfig;
@@ -19,6 +19,7 @@ use functions::effects::{Rewrite, may};
 use functions::options::shortcuts;
 use proto::Shortcut;
 use proto::budget::allowance;
+use semantics::plans::TreeWalk;
 use semantics::plans::effects::{all_nodes, node_may};
 use semantics::plans::size::expr_bytes;
 use std::sync::Arc;

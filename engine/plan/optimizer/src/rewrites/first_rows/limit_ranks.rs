@@ -12,7 +12,6 @@ use super::limit_matches::{limit_matches, only_moves_rows};
 use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, lit};
@@ -26,7 +25,7 @@ use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use exec::parameter::is_constant;
 use functions::internal::first_of_group::FIRST_OF_GROUP;
-use semantics::plans::{Plan, replace_input, replace_up};
+use semantics::plans::{Plan, TreeWalk, replace_input, replace_up};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ use crate::join::{Join, Side};
 use crate::lineage::{Traced, scans_behind};
 use aggregates::Kind;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, Operator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
@@ -35,7 +35,7 @@ use exec::parameter::is_constant;
 use exec::parameter::placeholder::is_same_constant;
 use proto::{ColumnId, LastPoint};
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, replace_input, replace_up};
+use semantics::plans::{Plan, TreeWalk, replace_input, replace_up};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

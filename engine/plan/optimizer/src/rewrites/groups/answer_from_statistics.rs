@@ -6,12 +6,11 @@
 //! It is valid when no such aggregate has a FILTER. The rule would pass over that one, and give it the result of one further below.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::aggregate_statistics::AggregateStatistics;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 
 pub fn answer_from_statistics(plan: Plan, config: &ConfigOptions) -> Result<Plan> {
     let has_filter = |own: &AggregateExec| own.group_expr().is_empty() && own.filter_expr().iter().any(Option::is_some);

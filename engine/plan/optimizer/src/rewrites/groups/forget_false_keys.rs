@@ -11,12 +11,12 @@
 //! It is valid when those rules use them only to save work, as all do.
 
 use crate::rewrites::rule::LogicalRule;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Dependency, FunctionalDependencies, Result};
 use datafusion::logical_expr::logical_plan::{MaterializedCtePlan, MaterializedCteScan};
 use datafusion::logical_expr::{Aggregate, AsOfJoin, Join, LogicalPlan, Projection, SubqueryAlias, Unnest, Window};
 use datafusion::optimizer::OptimizerConfig;
-use semantics::plans::any_node;
+use semantics::plans::{PlanWalk, TreeWalk, any_node};
 use std::sync::Arc;
 
 pub fn forget_false_keys(
@@ -45,7 +45,7 @@ fn may_have_false_key(node: &LogicalPlan) -> bool {
 
 /// Removes the dependencies of each node that may have a false key, and of all nodes above it.
 fn forget(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let below = plan.map_subqueries(forget)?.transform_sibling(|plan| plan.map_children(forget))?;
+    let below = plan.change_subqueries(&mut forget)?.transform_sibling(|plan| plan.map_children(forget))?;
     if !below.transformed && !may_have_false_key(&below.data) {
         return Ok(below);
     }

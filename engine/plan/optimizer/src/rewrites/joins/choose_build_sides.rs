@@ -9,7 +9,6 @@
 use crate::cost::build_weight;
 use crate::cost::physical::estimate;
 use datafusion::common::stats::Precision;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, Statistics};
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::join_selection::JoinSelection;
@@ -17,7 +16,7 @@ use datafusion::physical_optimizer::{PhysicalOptimizerContext, PhysicalOptimizer
 use datafusion::physical_plan::statistics::StatisticsArgs;
 use exec::fragment::scan::ChunkScan;
 use exec::shuffle::SpoolScan;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 /// Takes the place of DataFusion's rule `join_selection`.

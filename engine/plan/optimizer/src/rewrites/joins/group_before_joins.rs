@@ -22,7 +22,7 @@ use crate::rewrites::joins::{ROWS_MIN, has_effects, is_exact, unprojected};
 use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, Alias};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Projection, ident};
@@ -32,6 +32,7 @@ use lowering::lower::numbered_name;
 use proto::test_mode::Threshold;
 use proto::{Shortcut, Shortcuts};
 use semantics::continuous::{States, bucket_of, bucket_of_truncation};
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -52,7 +53,7 @@ pub(crate) fn group_before_joins(
     estimator: &Estimator<'_>,
     shortcuts: Shortcuts,
 ) -> Result<Transformed<LogicalPlan>> {
-    plan.transform_up_with_subqueries(|node| {
+    plan.change_nested_up(&mut |node| {
         let new = shortcuts.try_attempt(Shortcut::EagerAggregation, || grouped_early(&node, estimator))?;
         Ok(new.map_or(Transformed::no(node), Transformed::yes))
     })

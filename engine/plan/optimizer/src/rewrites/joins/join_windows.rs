@@ -13,7 +13,7 @@ use crate::rewrites::joins::restrict_joins::can_be_copied;
 use crate::rewrites::joins::{ORDERED_ROWS_MIN, has_effects, is_exact};
 use aggregates::windows::windowed::WindowedAggregate;
 use aggregates::{Kind, Property};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Window, WindowFunctionDefinition, ident,
@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
 use functions::types::NUMERIC;
 use lowering::lower::numbered_name;
 use proto::{Shortcut, Shortcuts};
-use semantics::plans::{any_node, projected};
+use semantics::plans::{TreeWalk, any_node, projected};
 use std::sync::Arc;
 
 const PARTITION_ROWS_MIN: f64 = 32.0;

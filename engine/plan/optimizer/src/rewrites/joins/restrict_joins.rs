@@ -12,14 +12,14 @@ use crate::cost::joins::{JoinInputs, wants_matches_only};
 use crate::cost::logical::{Estimator, keys_of};
 use crate::rewrites::joins::{ORDERED_ROWS_MIN, has_effects, is_exact};
 use aggregates::{Kind, Property};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, TableType, ident};
 use functions::effects::{Rewrite, may};
 use lowering::lower::numbered_name;
 use proto::{Shortcut, Shortcuts};
 use semantics::plans::effects::all_nodes;
-use semantics::plans::{any_node, projected, replace_columns};
+use semantics::plans::{PlanWalk, TreeWalk, any_node, projected, replace_columns};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub fn restrict_joins(
     shortcuts: Shortcuts,
 ) -> Result<Transformed<LogicalPlan>> {
     let mut restrictor = Restrictor { estimator, copies_count: 0 };
-    plan.transform_down_with_subqueries(|node| {
+    plan.change_nested_down(&mut |node| {
         let LogicalPlan::Join(join) = &node else { return Ok(Transformed::no(node)) };
         let new = shortcuts.try_attempt(Shortcut::JoinRestrictions, || restrictor.of_join(join))?;
         Ok(new.map_or(Transformed::no(node), |join| Transformed::yes(LogicalPlan::Join(join))))

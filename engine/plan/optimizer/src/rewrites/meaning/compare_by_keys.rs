@@ -11,7 +11,7 @@ use aggregates::Kind;
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{AggregateFunction, Alias, Sort, WindowFunction};
@@ -26,7 +26,7 @@ use functions::keys::comparison::{Key, NUMERIC_KEY};
 use functions::types::{NUMERIC, TIMESTAMP, is_exact};
 use functions::{call, finite_field_type};
 use hyperfunctions::accuracy_of;
-use semantics::plans::has_part;
+use semantics::plans::{PlanWalk, TreeWalk, has_part};
 use std::sync::Arc;
 use types::PgType;
 
@@ -115,7 +115,7 @@ fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool
 }
 
 pub fn compare_by_keys(plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-    Ok(plan.transform_up_with_subqueries(node)?.data)
+    Ok(plan.change_nested_up(&mut node)?.data)
 }
 
 fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
@@ -215,7 +215,7 @@ fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         return Ok(Transformed::no(plan));
     }
     let names = NamePreserver::new(&plan);
-    let rewritten = plan.map_expressions(|expr| {
+    let rewritten = plan.change_expressions(&mut |expr| {
         let name = names.save(&expr);
         let keyed = expr.transform_up(|expr| Ok(within_call(expr, &schema)))?;
         Ok(keyed.update_data(|expr| name.restore(expr)))

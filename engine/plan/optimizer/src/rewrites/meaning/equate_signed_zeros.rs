@@ -7,14 +7,14 @@
 //! interchangeable: it would copy the condition to `b`, and drop keys of sorts and groups that follow from other keys.
 
 use datafusion::common::float_semantics::has_float_leaf;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
 use functions::call;
 use functions::keys::canonical::CANONICAL;
-use semantics::plans::any_expr;
+use semantics::plans::{PlanWalk, TreeWalk, any_expr};
 
 /// Common functions that give equal results for equal floats.
 #[rustfmt::skip]
@@ -61,7 +61,7 @@ fn with_canonical_forms(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     };
     match &node {
         // A float that is a whole expression here is a key of the join.
-        LogicalPlan::Filter(_) | LogicalPlan::Join(_) => node.clone().map_expressions(|expr| {
+        LogicalPlan::Filter(_) | LogicalPlan::Join(_) => node.clone().change_expressions(&mut |expr| {
             let equated = expr.transform_up(|part| {
                 if may_equate_zeros(&part) { part.map_children(canonical) } else { Ok(Transformed::no(part)) }
             });
@@ -71,7 +71,7 @@ fn with_canonical_forms(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             if groups.group_expr.iter().any(|key| may_show_sign(key, |column| is_float(&node, column))) =>
         {
             let names = NamePreserver::new(&node);
-            node.clone().map_expressions(|expr| {
+            node.clone().change_expressions(&mut |expr| {
                 let name = names.save(&expr);
                 Ok(canonical(expr)?.update_data(|expr| name.restore(expr)))
             })

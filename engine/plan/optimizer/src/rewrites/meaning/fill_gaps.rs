@@ -10,7 +10,7 @@
 use super::compare_by_keys::with_group_keys;
 use super::gap_neighbors::interpolated;
 use super::gap_series::with_series_keys;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -26,7 +26,7 @@ use semantics::gapfill::filling::{Fill, How};
 use semantics::gapfill::node::{Bound, GapFill};
 use semantics::gapfill::range::{bounds, column_of, is_bound, is_null, is_simple};
 use semantics::gapfill::{RANGE_HINT, invalid};
-use semantics::plans::{any_node, replace_up};
+use semantics::plans::{PlanWalk, TreeWalk, any_node, replace_up};
 use std::sync::Arc;
 
 pub fn fill_gaps(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
@@ -35,7 +35,7 @@ pub fn fill_gaps(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPla
         return Ok(plan);
     }
     let mut filled = false;
-    let plan = plan.transform_up_with_subqueries(|node| {
+    let plan = plan.change_nested_up(&mut |node| {
         let node = rewritten(node)?;
         filled |= node.transformed;
         // What could not be NULL can be in a gap.
@@ -44,7 +44,7 @@ pub fn fill_gaps(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPla
             false => Ok(node),
         }
     })?;
-    let keyed = plan.data.transform_up_with_subqueries(|node| {
+    let keyed = plan.data.change_nested_up(&mut |node| {
         let keyed = gap_fill(&node).map(with_series_keys).transpose()?.flatten();
         Ok(keyed.map_or_else(|| Transformed::no(node), Transformed::yes))
     })?;

@@ -10,16 +10,17 @@ use aggregates::Kind;
 use aggregates::windows::excluded::is_excluding;
 use aggregates::windows::ranged::{Ranged, RangedOptions};
 use aggregates::windows::windowed::{WindowedAggregate, WindowedFunction};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{AggregateUDF, Expr, LogicalPlan, WindowFunctionDefinition, WindowUDF};
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::sync::Arc;
 
 pub fn wrap_window_calls(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-    plan.transform_up_with_subqueries(|plan| node(plan, config)).data()
+    plan.change_nested_up(&mut |plan| node(plan, config)).data()
 }
 
 fn node(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {
@@ -27,7 +28,7 @@ fn node(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<Logical
     let (schema, names) = (Arc::clone(window.input.schema()), NamePreserver::new(&plan));
     // DataFusion names a common key in another way within an alias, and then takes the keys of two calls for different.
     let needs_aliases = window.window_expr.len() > 1;
-    plan.map_expressions(|expr| {
+    plan.change_expressions(&mut |expr| {
         let expr = match expr {
             Expr::WindowFunction(_) if needs_aliases => {
                 let name = expr.schema_name().to_string();

@@ -2,7 +2,7 @@
 
 use crate::rewrites::narrow_catalog_scans::graph::{Clause, Form, Graph, Place, Source, SourceId, Test};
 use arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident, when};
 use exec::parameter::placeholder::is_parameter;
@@ -11,6 +11,7 @@ use functions::internal::column_type::COLUMN_TYPE;
 use functions::internal::subquery::OUTCOME;
 use functions::scalar::Function;
 use semantics::host::HostFunction;
+use semantics::plans::TreeWalk;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 use tree::stack::with_large_stack;

@@ -10,9 +10,9 @@ use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCteP
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, TableScan, Unnest, Window};
 use functions::effects::Rewrite;
 use semantics::host::calls_session;
-use semantics::plans::any_expr;
 use semantics::plans::effects::node_may;
 use semantics::plans::in_order::is_in_order;
+use semantics::plans::{PlanWalk, any_expr};
 use semantics::security::is_barrier;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Flow {
 
     fn subqueries(&mut self, plan: &LogicalPlan) -> Vec<(Arc<LogicalPlan>, Origin)> {
         let mut found = Vec::new();
-        let walk = plan.apply_subqueries(|node| {
+        let walk = plan.visit_subqueries(&mut |node| {
             if let LogicalPlan::Subquery(own) = node {
                 let columns = self.columns(&own.subquery);
                 found.extend(columns.first().map(|first| (Arc::clone(&own.subquery), self.or_null(first.values))));

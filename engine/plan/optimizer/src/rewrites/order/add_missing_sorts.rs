@@ -9,10 +9,10 @@
 //! or where a column was known to be constant from statistics that a fragment does not pass on.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlanProperties, replace_children_if_necessary};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 pub fn add_missing_sorts(plan: Plan) -> Result<Plan> {

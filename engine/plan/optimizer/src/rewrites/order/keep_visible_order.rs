@@ -9,17 +9,18 @@
 
 use super::visibility::Seen;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use semantics::plans::computed_limit::is_computed;
 use semantics::plans::in_order::in_order;
+use semantics::plans::{PlanWalk, TreeWalk};
 use std::sync::Arc;
 
 pub fn keep_visible_order(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
     // Most statements have no other order than that of their own sort.
     let mut count = 0;
-    plan.apply_with_subqueries(|node| {
+    plan.visit_nested(&mut |node| {
         count += usize::from(matches!(node, LogicalPlan::Sort(_) | LogicalPlan::Union(_)));
         Ok(if count > 1 { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
@@ -37,7 +38,7 @@ fn sorted_last(plan: &LogicalPlan) -> bool {
 }
 
 fn seen_by(plan: LogicalPlan, seen: Seen) -> Result<LogicalPlan> {
-    let plan = plan.map_subqueries(|subquery| seen_by(subquery, Seen::No).map(Transformed::yes))?.data;
+    let plan = plan.change_subqueries(&mut |subquery| seen_by(subquery, Seen::No).map(Transformed::yes))?.data;
     let mut below = seen.below(&plan).into_iter();
     let plan = plan.map_children(|input| seen_by(input, below.next().unwrap_or(Seen::Yes)).map(Transformed::yes));
     Ok(match (plan.data()?, seen) {

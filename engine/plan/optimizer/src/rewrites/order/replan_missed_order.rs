@@ -8,13 +8,12 @@
 //! then put an exchange below the sort, which forgets that it is constant.
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::config::ConfigOptions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
 use datafusion::physical_optimizer::output_requirements::OutputRequirementExec;
 use datafusion::physical_optimizer::sanity_checker::check_input_requirements;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 
 /// It must follow the first push-down of projections, after which such a function no longer counts as constant anywhere.
 pub fn replan_missed_order(plan: Plan, config: &ConfigOptions) -> Result<Plan> {

@@ -10,9 +10,9 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::logical_plan::{MaterializedCte, MaterializedCtePlan};
-use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
 use semantics::plans::shared_rows::is_scan_of;
+use semantics::plans::{PlanWalk, any_node};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub(crate) fn taken_out(
         return Ok((Vec::new(), vec![plan]));
     }
     let (mut subplans, mut plans) = (Vec::new(), Vec::new());
-    let main = plan.transform_up_with_subqueries(|node| {
+    let main = plan.change_nested_up(&mut |node| {
         let Some(query) = shareable(&node, is_stored).filter(|query| work(&query.cte, estimator) >= GAIN_MIN.get())
         else {
             return Ok(Transformed::no(node));

@@ -6,7 +6,7 @@
 //! - A reader's conditions cannot fail, and have no subquery.
 
 use crate::rewrites::share_subplans::sites::{is_step, source_of};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, JoinType, TableReference};
 use datafusion::logical_expr::expr_rewriter::unnormalize_col;
 use datafusion::logical_expr::logical_plan::TableScanBuilder;
@@ -16,7 +16,7 @@ use datafusion::logical_expr::{
 };
 use functions::effects::{Rewrite, may};
 use lowering::lower::{numbered_name, without_numbers};
-use semantics::plans::{filtered, projected, replace_columns};
+use semantics::plans::{TreeWalk, filtered, projected, replace_columns};
 use std::sync::Arc;
 
 pub(crate) struct Merged<'a> {

@@ -32,6 +32,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::logical_expr::{LogicalPlan, TableScan};
 use merge::{Merged, Merger};
+use semantics::plans::PlanWalk;
 use sites::Site;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -124,7 +125,7 @@ impl Search<'_, '_> {
 
 /// `copies` has each copy with what takes its place.
 fn replaced(plan: LogicalPlan, copies: &[(&LogicalPlan, LogicalPlan)]) -> Result<LogicalPlan> {
-    let replaced = plan.transform_down_with_subqueries(|node| {
+    let replaced = plan.change_nested_down(&mut |node| {
         Ok(match copies.iter().find(|(copy, _)| **copy == node) {
             Some((_, scan)) => Transformed::new(scan.clone(), true, TreeNodeRecursion::Jump),
             None if matches!(node, LogicalPlan::RecursiveQuery(_)) => {

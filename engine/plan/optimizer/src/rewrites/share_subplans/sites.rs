@@ -2,10 +2,10 @@
 
 use crate::rewrites::share_subplans::IsStored;
 use aggregates::Kind;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, TableScan};
-use semantics::plans::{any_expr, any_node};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node};
 use semantics::security::is_barrier;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -89,7 +89,7 @@ impl Walk {
         }
         let place = Rc::new(Place { plan: plan.clone(), position, above: above.cloned() });
         let mut is_fit = !any_expr(plan, |expr| expr.is_volatile() || expr.contains_outer());
-        let subqueries = plan.apply_subqueries(|subquery| {
+        let subqueries = plan.visit_subqueries(&mut |subquery| {
             is_fit &= self.visit(subquery.inputs()[0], 0, None).is_some();
             Ok(TreeNodeRecursion::Continue)
         });

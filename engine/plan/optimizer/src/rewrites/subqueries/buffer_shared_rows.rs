@@ -20,7 +20,7 @@ use datafusion::physical_plan::materialized_cte::{
     MaterializedCteBuffer, MaterializedCteExec, MaterializedCteScanExec,
 };
 use semantics::plans::shared_rows::is_scan_of;
-use semantics::plans::{Plan, any_node, replace_nodes};
+use semantics::plans::{Plan, PlanWalk, any_node, replace_nodes};
 use semantics::{incomparable, node_methods};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub fn buffer_shared_rows(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
     if !needs_buffers(plan) {
         return Ok(Cow::Borrowed(plan));
     }
-    let buffered = plan.clone().transform_down_with_subqueries(|node| {
+    let buffered = plan.clone().change_nested_down(&mut |node| {
         let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)) = &node else {
             return Ok(Transformed::no(node));
         };

@@ -12,7 +12,7 @@ use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Numbers, has_fixed_rows};
 use crate::rewrites::subqueries::volatile_counts::moved_out;
 use arrow::datatypes::{Field, Schema};
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantifier, in_subquery_tuple_values};
@@ -29,7 +29,7 @@ use semantics::host::calls_session;
 use semantics::plans::effects::{all_nodes, expr_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::{expr_bytes, has_deep_cases};
-use semantics::plans::{filtered, has_part, replace_up};
+use semantics::plans::{TreeWalk, filtered, has_part, replace_up};
 use std::rc::Rc;
 use std::sync::Arc;
 

@@ -19,7 +19,7 @@ use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, ordered_
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
 use crate::rewrites::subqueries::wanted;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -35,7 +35,7 @@ use semantics::as_of;
 use semantics::plans::effects::{expr_may, plan_may};
 use semantics::plans::shared_rows::SharedRows;
 use semantics::plans::size::plan_bytes;
-use semantics::plans::{any_expr, filtered, projected};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, filtered, projected};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tree::stack::with_large_stack;
@@ -49,8 +49,8 @@ pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Table
     let plan = sort_before_sets(plan, config)?;
     let lifted = Lifter::new(config, tables, &orders).plan(plan, Reader::CLIENT)?;
     let mut left = None;
-    lifted.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
+    lifted.visit_nested(&mut |node| {
+        node.visit_expressions(&mut |expr| {
             expr.apply(|part| {
                 if let Expr::OuterReferenceColumn(_, column) = part {
                     left = Some(column.flat_name());
@@ -166,7 +166,7 @@ impl Lifter<'_> {
             // It marks a LATERAL side, and not each of them.
             LogicalPlan::Subquery(lateral) => Ok(Arc::unwrap_or_clone(lateral.subquery)),
             LogicalPlan::Values(values) => self.values(values),
-            node @ LogicalPlan::Limit(_) => node.map_expressions(|count| self.count(count)).data(),
+            node @ LogicalPlan::Limit(_) => node.change_expressions(&mut |count| self.count(count)).data(),
             node if !has_subqueries => Ok(node),
             node if way == Way::Sorted => self.sorted_again(node, 0, wanted),
             LogicalPlan::Join(join) => lifter.join(join, wanted),

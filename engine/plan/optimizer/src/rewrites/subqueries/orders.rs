@@ -14,7 +14,7 @@ use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCteP
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Join, LogicalPlan, Operator};
 use semantics::as_of;
-use semantics::plans::any_node;
+use semantics::plans::{PlanWalk, any_node};
 use semantics::security::is_barrier;
 use std::cell::RefCell;
 
@@ -70,7 +70,7 @@ impl<'a> Orders<'a> {
         for at in LookupJoin::of(plan, &[], self).into_iter().flat_map(|lookup| lookup.sides) {
             below[at] = seen;
         }
-        let in_subqueries = plan.apply_subqueries(|subquery| match self.shows_shared(id, subquery, Seen::No) {
+        let in_subqueries = plan.visit_subqueries(&mut |subquery| match self.shows_shared(id, subquery, Seen::No) {
             true => Ok(TreeNodeRecursion::Stop),
             false => Ok(TreeNodeRecursion::Continue),
         });

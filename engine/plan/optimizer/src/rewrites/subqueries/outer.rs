@@ -8,7 +8,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result, Spans};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::execution::TaskContext;
@@ -24,7 +24,7 @@ use functions::internal::subquery::OUTCOME;
 use functions::raise;
 use proto::Error;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::{Plan, any_node, replace_up, unordered};
+use semantics::plans::{Plan, PlanWalk, TreeWalk, any_node, replace_up, unordered};
 use semantics::{local_operator, operator_methods};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,8 +32,8 @@ use std::sync::Arc;
 /// Columns of `outer` that `plan` uses, in the order in which it names them first.
 pub fn used(plan: &LogicalPlan, outer: &DFSchema) -> Result<Vec<Column>> {
     let mut found = Vec::new();
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
+    plan.visit_nested(&mut |node| {
+        node.visit_expressions(&mut |expr| {
             expr.apply(|part| {
                 if let Expr::OuterReferenceColumn(_, column) = part
                     && outer.has_column(column)
@@ -135,14 +135,14 @@ pub fn bound(plan: LogicalPlan, keys: &[Column], schema: SchemaRef, number: usiz
         },
         _ => Ok(Transformed::no(part)),
     };
-    let bound = plan.transform_up_with_subqueries(|node| {
+    let bound = plan.change_nested_up(&mut |node| {
         if let LogicalPlan::Subquery(subquery) = node {
             // Of what it refers to, less is outside of it now.
             let outer_ref_columns = subquery.subquery.all_out_ref_exprs();
             return Ok(Transformed::yes(LogicalPlan::Subquery(Subquery { outer_ref_columns, ..subquery })));
         }
         let names = NamePreserver::new(&node);
-        let changed = node.map_expressions(|expr| {
+        let changed = node.change_expressions(&mut |expr| {
             let name = names.save(&expr);
             let changed = expr.transform_up(value)?;
             Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
@@ -199,7 +199,7 @@ pub fn reads_row(plan: &LogicalPlan, number: usize) -> bool {
 
 /// Makes `plan` find the outer row of the `Apply` `from` in that of `to`, behind `offset` other values.
 pub fn moved_to(plan: LogicalPlan, from: usize, to: usize, offset: usize) -> Result<LogicalPlan> {
-    let moved = plan.transform_up_with_subqueries(|mut node| {
+    let moved = plan.change_nested_up(&mut |mut node| {
         if let LogicalPlan::TableScan(scan) = &mut node
             && let Some(row) = outer_row(scan).filter(|row| row.number == from)
         {

@@ -5,13 +5,13 @@ use crate::rewrites::subqueries::columns::reads_only;
 use crate::rewrites::subqueries::expression::has;
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::exchanged;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, JoinType};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use functions::effects::{Rewrite, may};
 use semantics::plans::effects::node_may;
-use semantics::plans::filtered;
+use semantics::plans::{TreeWalk, filtered};
 
 /// Only the rows of `node` that pass all of `wanted` matter. Returns such conditions for its input number `at`.
 pub fn of_input(node: &LogicalPlan, wanted: &[Expr], at: usize) -> Vec<Expr> {

@@ -6,7 +6,7 @@ use super::widening::open_range;
 use aggregates::{Kind, Property};
 use arrow::datatypes::DataType;
 use datafusion::common::float_semantics::has_float_leaf;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, WindowFunction};
 use datafusion::logical_expr::utils::{conjunction, grouping_set_to_exprlist};
@@ -18,8 +18,8 @@ use functions::internal::column_type::typed_like;
 use functions::keys::canonical::{CANONICAL, has_intervals};
 use optimizer::rewrites::subqueries::answer::{grouped, over_no_rows};
 use optimizer::rewrites::subqueries::outer::once;
-use semantics::plans::any_node;
 use semantics::plans::in_order::is_in_order;
+use semantics::plans::{TreeWalk, any_node};
 use std::sync::Arc;
 
 impl Rewriter<'_> {

@@ -3,7 +3,7 @@
 use super::Stage;
 use super::numbered::{Rewriter, named};
 use arrow::datatypes::Field;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::{split_binary, split_conjunction};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator, ScalarUDF};
@@ -12,7 +12,7 @@ use optimizer::rewrites::subqueries::node::Apply;
 use optimizer::rewrites::subqueries::outer::{outer_position, reads_row};
 use semantics::host::{HostFunction, calls};
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::{any_expr, filtered, replace_columns, replace_up};
+use semantics::plans::{PlanWalk, TreeWalk, any_expr, filtered, replace_columns, replace_up};
 use std::sync::Arc;
 
 impl Rewriter<'_> {
@@ -27,7 +27,7 @@ impl Rewriter<'_> {
                 // Its schema is derived again from its expressions.
                 list.expr = list.expr.drain(..).zip(list.schema.columns()).map(named).collect();
             }
-            let node = node.map_expressions(|expr| expr.transform_up(|part| self.referred(part)))?;
+            let node = node.change_expressions(&mut |expr| expr.transform_up(|part| self.referred(part)))?;
             Ok(Transformed::yes(match node.data {
                 LogicalPlan::Filter(filter) => sunk(filter.predicate, Arc::unwrap_or_clone(filter.input))?,
                 node => node,
@@ -127,12 +127,12 @@ pub(super) fn speculative(plan: LogicalPlan) -> Result<LogicalPlan> {
         (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
         (_, part) => Ok(Transformed::no(part)),
     };
-    let plan = plan.transform_up_with_subqueries(|node| match Apply::of(&node).cloned() {
+    let plan = plan.change_nested_up(&mut |node| match Apply::of(&node).cloned() {
         Some(mut nested) => {
             nested.inner = Arc::new(speculative(Arc::unwrap_or_clone(nested.inner))?);
             Ok(Transformed::yes(nested.node()))
         }
-        None => node.map_expressions(|expr| expr.transform_up(called)),
+        None => node.change_expressions(&mut |expr| expr.transform_up(called)),
     });
     plan.data()
 }

@@ -13,7 +13,7 @@ use aggregates::Kind;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::compute::{and_not, cast, concat_batches, filter, filter_record_batch, is_not_null};
 use arrow::datatypes::{DataType, Field, Int64Type, SchemaRef, TimeUnit};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{
@@ -25,7 +25,7 @@ use exec::widening::{GROWTH, Verdict, widen};
 use futures::TryStreamExt;
 use optimizer::rewrites::subqueries::answer::grouped;
 use optimizer::rewrites::subqueries::tables::{TableOf, is_stored_time};
-use semantics::plans::{all_columns, filtered};
+use semantics::plans::{TreeWalk, all_columns, filtered};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

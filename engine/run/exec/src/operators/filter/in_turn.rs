@@ -5,7 +5,7 @@
 
 use super::sieve::Sieve;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::physical_expr::{PhysicalExpr, conjunction, split_conjunction};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::joins::utils::JoinFilter;
@@ -13,7 +13,7 @@ use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, NestedL
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 pub(crate) use lowering::in_turn::{in_turn, ordered_parts};
 use lowering::lazy;
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 type Expr = Arc<dyn PhysicalExpr>;

@@ -13,7 +13,6 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
     BinaryExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
@@ -31,7 +30,7 @@ use proto::{
 };
 use samples::Compiled;
 use samples::conditions::KEY_MATCHES;
-use semantics::plans::{Plan, over_single_column, replace_input, replace_physical_columns};
+use semantics::plans::{Plan, TreeWalk, over_single_column, replace_input, replace_physical_columns};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -11,7 +11,6 @@ use crate::shuffle::SpoolScan;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::runtime::SpawnedTask;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
@@ -25,7 +24,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use resources::bytes_of;
 use semantics::plans::class::{Classified, Property};
-use semantics::plans::{Plan, any_physical_expr};
+use semantics::plans::{Plan, TreeWalk, any_physical_expr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

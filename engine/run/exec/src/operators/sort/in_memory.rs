@@ -14,7 +14,6 @@ use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use arrow::row::{RowConverter, Rows, SortField};
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::{LexOrdering, PhysicalExpr};
@@ -26,6 +25,7 @@ use functions::raise;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::footprint::{detached, slices};
 use resources::bytes_of;
+use semantics::plans::TreeWalk;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal, is_null, lit};
@@ -21,7 +21,7 @@ use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::keys::canonical::original;
 use parking_lot::Mutex;
 use proto::{Rank, ValueTest};
-use semantics::plans::Plan;
+use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
 
 /// What a sort with a limit says of its first column.

@@ -9,12 +9,12 @@ use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, Times
 use arrow::compute::{max, min, take};
 use arrow::datatypes::{FieldRef, Schema, SchemaRef, TimestampMicrosecondType};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
 use grid::{Check, Grid, Steps};
 use parking_lot::Mutex;
-use semantics::plans::over_single_column;
+use semantics::plans::{TreeWalk, over_single_column};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;

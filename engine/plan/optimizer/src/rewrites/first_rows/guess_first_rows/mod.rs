@@ -23,7 +23,7 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan, Sort, TableScan};
 use definitions::Slices;
 use exec::widening::{GROWTH, Widening};
-use semantics::plans::any_node;
+use semantics::plans::{PlanWalk, any_node};
 use semantics::security::is_barrier;
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ struct Guesser<'a> {
 
 impl Guesser<'_> {
     fn everywhere(&self, plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-        plan.transform_down_with_subqueries(|node| {
+        plan.change_nested_down(&mut |node| {
             let new = match &node {
                 LogicalPlan::Sort(sort) => self.of_sort(sort)?,
                 LogicalPlan::Aggregate(aggregate) => self.ends_of_time(aggregate)?,

@@ -4,7 +4,7 @@ use super::{Guesser, ROWS_MAX, growing, is_apply, position, row_wise_input};
 use crate::cost::logical::column_of;
 use crate::rewrites::joins::ROWS_MIN;
 use aggregates::Kind;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, JoinType, Result, ScalarValue};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, FetchType, Filter, Limit, LogicalPlan, Operator, SkipType, Sort, SortExpr,
@@ -14,7 +14,7 @@ use functions::effects::{Rewrite, may};
 use proto::test_mode::Threshold;
 use semantics::host::HostFunction;
 use semantics::plans::in_order::is_in_order;
-use semantics::plans::{any_node, has_part};
+use semantics::plans::{TreeWalk, any_node, has_part};
 use std::sync::Arc;
 use tree::{LockWait, SKIPPED_GUESSES};
 

@@ -3,12 +3,12 @@
 use super::{Guesser, growing, position, row_wise_input};
 use aggregates::Kind;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Sort};
 use definitions::Slices;
 use exec::widening::{Enough, SLICES_RATIO_MIN, Widening};
 use functions::effects::{Rewrite, may};
-use semantics::plans::projected;
+use semantics::plans::{TreeWalk, projected};
 use std::sync::Arc;
 
 /// A column that follows the time of a hypertable. The key of range partitions is one too, and that of a plain table has one slice.

@@ -6,11 +6,10 @@
 use super::with_inputs;
 use crate::rewrites::joins::{has_effects, is_exact, unprojected};
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{DFSchema, DFSchemaRef, JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, Join, LogicalPlan};
-use semantics::plans::filtered;
+use semantics::plans::{TreeWalk, filtered};
 use std::rc::Rc;
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan};
 use graph::Graph;
 use proto::{Shortcut, Shortcuts};
 use search::Search;
-use semantics::plans::projected;
+use semantics::plans::{PlanWalk, projected};
 use std::sync::Arc;
 
 /// Estimates are too rough to change a plan for less.
@@ -30,7 +30,7 @@ pub fn order_joins(
 ) -> Result<Transformed<LogicalPlan>> {
     // The lower joins of a tree that has been searched are known by their schemas.
     let mut settled = Vec::new();
-    plan.transform_down_with_subqueries(|node| {
+    plan.change_nested_down(&mut |node| {
         if !matches!(node, LogicalPlan::Join(_)) || settled.iter().any(|known| Arc::ptr_eq(known, node.schema())) {
             return Ok(Transformed::no(node));
         }

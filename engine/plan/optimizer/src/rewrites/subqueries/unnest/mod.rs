@@ -27,13 +27,12 @@ use crate::rewrites::order::visibility::{collects, takes_first};
 use crate::rewrites::subqueries::columns::MARK;
 use crate::rewrites::subqueries::outer::{refers, used};
 use crate::rewrites::subqueries::tables::Tables;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
 use functions::effects::Rewrite;
 use semantics::plans::effects::{all_nodes, node_may};
-use semantics::plans::{projected, replace_columns};
+use semantics::plans::{TreeWalk, projected, replace_columns};
 use std::cell::Cell;
 use std::sync::Arc;
 

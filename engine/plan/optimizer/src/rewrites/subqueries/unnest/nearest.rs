@@ -12,7 +12,7 @@ use super::choice::{Sorted, join_is_cheaper, prefers_join};
 use crate::rewrites::subqueries::join_as_of::{Conditions, conditions_of};
 use crate::rewrites::subqueries::outer::{from_inside, refers, used};
 use crate::rewrites::subqueries::tables::is_stored_time;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
@@ -22,7 +22,7 @@ use datafusion::logical_expr::{
 use functions::effects::Rewrite;
 use semantics::as_of::marker;
 use semantics::plans::effects::plan_may;
-use semantics::plans::filtered;
+use semantics::plans::{TreeWalk, filtered};
 use std::sync::Arc;
 
 /// What stands above an operator.

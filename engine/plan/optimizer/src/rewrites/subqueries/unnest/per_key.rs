@@ -11,7 +11,6 @@ use crate::rewrites::subqueries::outer::{from_outside, has_nested_use};
 use crate::rewrites::subqueries::tables::is_stored_time;
 use aggregates::Kind;
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::logical_expr::expr::{Sort as SortExpr, WindowFunction};
 use datafusion::logical_expr::{
@@ -21,7 +20,7 @@ use datafusion::logical_expr::{
 use functions::effects::Rewrite;
 use functions::time::gapfill::BUCKET;
 use semantics::plans::effects::node_may;
-use semantics::plans::{filtered, projected};
+use semantics::plans::{TreeWalk, filtered, projected};
 use std::sync::Arc;
 use types::PgType;
 
