@@ -9,5 +9,6 @@ pub fn serialize<T: Serialize, S: Serializer>(value: &T, serializer: S) -> Resul
 }
 
 pub fn deserialize<'de, T: DeserializeOwned, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
-    serde_json::from_str(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+    // The log and backups read these types from bytes too, and each kind of reader is compiled by itself.
+    serde_json::from_slice(String::deserialize(deserializer)?.as_bytes()).map_err(de::Error::custom)
 }

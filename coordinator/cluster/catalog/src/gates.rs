@@ -3,11 +3,12 @@
 //! After a release, delete the gates that it has opened, with the code for their closed state. A gate stays only if directories or
 //! backups of a release that had it closed are treated differently.
 
-use crate::CatalogState;
+use crate::{CatalogChange, CatalogState};
 use proto::version::{WIRE, additions_read_by};
 use proto::{Error, Result, SqlState};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tree::Stored;
 
 /// A feature that a cluster has only from some wire version on.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +71,17 @@ impl CatalogState {
 
     /// # Errors
     /// `55000` if the previous release may still come back, and lacks a type or a function that the change would store.
-    pub fn check_readable<T: Serialize + DeserializeOwned>(&self, change: &T) -> Result<()> {
+    pub fn check_readable(&self, change: &CatalogChange) -> Result<()> {
+        self.check_additions(change)
+    }
+
+    /// # Errors
+    /// As [`CatalogState::check_readable`].
+    pub fn check_readable_expression(&self, expression: &Stored) -> Result<()> {
+        self.check_additions(expression)
+    }
+
+    fn check_additions<T: Serialize + DeserializeOwned>(&self, change: &T) -> Result<()> {
         if self.cluster_version() >= WIRE.current {
             return Ok(());
         }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use tree::json::Root;
 use tree::stack::with_large_stack;
 use tree::{Dependencies, StoredQuery, json};
 use types::UserType;
@@ -21,11 +22,29 @@ struct Shared {
     dependencies: Dependencies,
 }
 
-#[derive(Serialize, Deserialize)]
 enum Form {
     Bound(Box<StoredQuery>),
     /// As an earlier release stored it. It is bound when a leader starts, and stays text only if that fails.
     Unbound(Box<UnboundQuery>),
+}
+
+/// The JSON is what serde would derive, but the tree's own crate reads and writes the query.
+impl Root for Form {
+    fn to_value(&self) -> serde_json::Result<serde_json::Value> {
+        let variant = match self {
+            Form::Bound(query) => ("Bound", query.to_value()?),
+            Form::Unbound(text) => ("Unbound", serde_json::to_value(text)?),
+        };
+        Ok([variant].into_iter().collect())
+    }
+
+    fn from_value(mut value: serde_json::Value) -> serde_json::Result<Form> {
+        let mut take = |variant: &str| value.get_mut(variant).map(serde_json::Value::take);
+        match take("Bound") {
+            Some(query) => StoredQuery::from_value(query).map(|query| Form::Bound(Box::new(query))),
+            None => serde_json::from_value(take("Unbound").unwrap_or_default()).map(Form::Unbound),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! Trees as the catalog stores them. A tree may be deeper than `serde_json` reads, and than a thread's stack allows, so it is
 //! stored as an array of shallow parts. `{"$": n}` stands for the part at position `n`, and the last part is the root.
 
+use crate::derived::{Accumulation, Fold};
+use crate::{Expr, Program, StoredQuery, StoredStatement};
 use proto::{Error, Result};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// Enough for the deepest tree that the parser admits, in a debug build. Only the pages that are touched take memory.
@@ -14,11 +14,40 @@ const PART_DEPTH_MAX: usize = 64;
 
 const REFERENCE: &str = "$";
 
+/// The root of a tree that is stored or sent. Serde's functions are generic, so every crate that called them would compile the code for
+/// all kinds of nodes again. These are compiled once.
+pub trait Root: Sized {
+    /// # Errors
+    /// None for the types of this crate.
+    fn to_value(&self) -> serde_json::Result<Value>;
+
+    /// # Errors
+    /// If the value is no such tree.
+    fn from_value(value: Value) -> serde_json::Result<Self>;
+}
+
+macro_rules! roots {
+    ($($root:ty),*) => {$(
+        impl $crate::json::Root for $root {
+            fn to_value(&self) -> serde_json::Result<serde_json::Value> {
+                serde_json::to_value(self)
+            }
+
+            fn from_value(value: serde_json::Value) -> serde_json::Result<Self> {
+                serde_json::from_value(value)
+            }
+        }
+    )*};
+}
+pub(crate) use roots;
+
+roots!(Expr, StoredQuery, StoredStatement, Program, Fold, Accumulation);
+
 /// # Errors
 /// None for the types of this crate.
-pub fn encode(tree: &impl Serialize) -> Result<Value> {
+pub fn encode(tree: &impl Root) -> Result<Value> {
     stacker::grow(STACK_BYTES, || {
-        let written = serde_json::to_value(tree);
+        let written = tree.to_value();
         let mut root = written.map_err(|error| Error::internal(format!("a definition cannot be written: {error}")))?;
         let mut parts = Vec::new();
         split(&mut root, 0, &mut parts);
@@ -29,12 +58,12 @@ pub fn encode(tree: &impl Serialize) -> Result<Value> {
 
 /// # Errors
 /// Why it is no such tree: it names a function that this build lacks, for example.
-pub fn decode<T: DeserializeOwned>(json: &Value) -> Result<T, String> {
+pub fn decode<T: Root>(json: &Value) -> Result<T, String> {
     stacker::grow(STACK_BYTES, || {
         let mut parts = json.as_array().cloned().unwrap_or_default();
         let mut root = parts.pop().unwrap_or_default();
         join(&mut root, &mut parts);
-        serde_json::from_value(root).map_err(|error| error.to_string())
+        T::from_value(root).map_err(|error| error.to_string())
     })
 }
 

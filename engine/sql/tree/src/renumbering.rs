@@ -3,10 +3,8 @@
 //! It works on the stored form of the tree, in which a type looks the same wherever it stands.
 
 use crate::Stored;
-use crate::json::{STACK_BYTES, members};
+use crate::json::{Root, STACK_BYTES, members};
 use proto::{Error, Result, TableId};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -75,11 +73,11 @@ impl Renumbering {
     ///
     /// # Errors
     /// None for the types of this crate.
-    pub fn tree<T: Serialize + DeserializeOwned>(&self, tree: &T) -> Result<T> {
+    pub fn tree<T: Root>(&self, tree: &T) -> Result<T> {
         let copied = stacker::grow(STACK_BYTES, || {
-            let mut json = serde_json::to_value(tree)?;
+            let mut json = tree.to_value()?;
             self.visit(&mut json)?;
-            serde_json::from_value::<T>(json)
+            T::from_value(json)
         });
         copied.map_err(|error| Error::internal(format!("a definition cannot be renumbered: {error}")))
     }

@@ -45,6 +45,8 @@ struct Tree {
     columns: Vec<StoredColumn>,
 }
 
+json::roots!(Tree);
+
 impl StoredColumn {
     /// What the checks of a domain call `VALUE`.
     pub const VALUE: StoredColumn = StoredColumn::of(ColumnId(1));
@@ -76,6 +78,14 @@ impl Stored {
     /// An expression of an index that is only a name, which uses something that does not exist here.
     pub fn text(text: String) -> Stored {
         Stored::with(text.as_str().into(), Form::Unbound(text))
+    }
+
+    fn from_json(json: serde_json::Value) -> Stored {
+        let form = match json::as_text(&json) {
+            Some(text) => Form::Unbound(text),
+            None => json::decode(&json).map_or_else(Form::Unreadable, Form::Bound),
+        };
+        Stored::with(json, form)
     }
 
     fn with(json: serde_json::Value, form: Form) -> Stored {
@@ -298,12 +308,7 @@ impl Serialize for Stored {
 
 impl<'de> Deserialize<'de> for Stored {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Stored, D::Error> {
-        let json = serde_json::Value::deserialize(deserializer)?;
-        let form = match json::as_text(&json) {
-            Some(text) => Form::Unbound(text),
-            None => json::decode(&json).map_or_else(Form::Unreadable, Form::Bound),
-        };
-        Ok(Stored::with(json, form))
+        serde_json::Value::deserialize(deserializer).map(Stored::from_json)
     }
 }
 

@@ -25,6 +25,8 @@ struct Form {
     statements: Vec<StoredStatement>,
 }
 
+json::roots!(Form);
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct StoredStatement {
     /// The statement itself, or the query that holds the parts of `write`.

@@ -50,7 +50,7 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
             ScalarDefinition::Routine(json::encode(program).map_err(raise)?)
         }
         None if let Some(fold) = FoldResult::fold_of(function) => {
-            ScalarDefinition::Fold(json::encode(fold).map_err(raise)?)
+            ScalarDefinition::Fold(json::encode(&**fold).map_err(raise)?)
         }
         None if let Some(set) = InSet::of(function) => {
             return set.encode().map(|values| buffer.extend_from_slice(&values));
