@@ -59,6 +59,9 @@ pub mod time_ranges;
 pub mod upsert;
 pub mod version;
 
+/// Makes an `async fn` return a boxed future. Put it on those that other crates await: the body of an unboxed one is compiled again in
+/// each such crate, together with all that it awaits.
+pub use async_recursion::async_recursion as boxed;
 pub use batch::batch_of;
 pub use data_node::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,

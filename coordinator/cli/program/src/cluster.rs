@@ -314,7 +314,7 @@ impl Cluster {
 async fn serve_flight_clients(flight: Arc<Flight>, arriving: mpsc::Receiver<FlightConnection>, stop: Stop) {
     let (stopped, swept) = (stop.clone(), Arc::clone(&flight));
     let sweeping = tokio::spawn(async move { swept.sweep().await });
-    let mut serving = pin!(serve_flight(flight, arriving, async move { stopped.requested().await }));
+    let mut serving = pin!(serve_flight(flight, arriving, Box::pin(async move { stopped.requested().await })));
     let ended = tokio::select! {
         ended = &mut serving => Some(ended),
         () = stop.requested() => tokio::time::timeout(FLIGHT_TIMEOUT, serving).await.ok(),
@@ -364,7 +364,8 @@ async fn open_coordinator(
     let stop = lines.clone();
     let group = tokio::spawn(async move {
         let speaking = peers.run(Arc::clone(&ours), stop.0.clone());
-        let hearing = serve_peer(ours, applicants, listener, encryption, stop.requested());
+        let hearing =
+            serve_peer(ours, applicants, listener, encryption, Box::pin(async move { stop.requested().await }));
         if let ((), Err(error)) = tokio::join!(speaking, hearing) {
             warn!(%error, "this coordinator does not hear the others any more");
         }

@@ -54,7 +54,9 @@ async fn flight(
     info!(address = %listener.local_addr()?, "giving rows to Arrow Flight clients");
     let node = Arc::clone(node);
     Ok(Some(tokio::spawn(async move {
-        if let Err(error) = serve_tickets(node, listener, encryption, async move { stop.requested().await }).await {
+        if let Err(error) =
+            serve_tickets(node, listener, encryption, Box::pin(async move { stop.requested().await })).await
+        {
             warn!(%error, "the port for Arrow Flight clients failed");
         }
     })))

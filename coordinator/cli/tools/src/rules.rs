@@ -6,6 +6,7 @@ use crate::shell::output::{Format, Output};
 use crate::terminal::tell;
 use anyhow::{Context, bail, ensure};
 use cluster::status::{ClusterStatus, Problem};
+use proto::boxed;
 use serde_json::{Map, Value};
 use std::io::Write;
 use std::path::PathBuf;
@@ -76,6 +77,7 @@ pub struct Remove {
 
 /// # Errors
 /// A file cannot be read, or the server refuses. Nothing has changed then.
+#[boxed]
 pub async fn run(command: RulesCommand) -> anyhow::Result<()> {
     match command {
         RulesCommand::Load(args) => load(&args).await,

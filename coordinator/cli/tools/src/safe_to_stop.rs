@@ -1,6 +1,7 @@
 //! `seriatim safe-to-stop`: asks a server's `/safe-to-stop`, and can wait for a yes.
 
 use anyhow::{Context, anyhow, bail};
+use proto::boxed;
 use reqwest::{Certificate, Client, StatusCode, Url};
 use std::io::Write;
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ pub struct SafeToStop {
 
 /// # Errors
 /// When it is not safe by the end of the wait, or the server does not say.
+#[boxed]
 pub async fn run(args: SafeToStop) -> anyhow::Result<()> {
     let (client, url) = (client(&args)?, url(&args)?);
     let mut waited = std::pin::pin!(tokio::time::sleep(args.wait));

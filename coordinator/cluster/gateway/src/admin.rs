@@ -9,7 +9,7 @@ use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Request};
 use cluster::status::ClusterStatus;
 use proto::tier::Tier;
-use proto::{CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
+use proto::{CommitSeq, Error, ReplicaId, Result, SqlState, TableId, boxed};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl Cluster {
         let Answer::Admin(answer) = self.leader.call(Request::Admin(Box::new(request))).await? else {
             return Err(wrong_answer());
         };
-        serde_json::from_str(&answer.0).map_err(|error| wrong_answer().detail(error.to_string()))
+        serde_json::from_slice(answer.0.as_bytes()).map_err(|error| wrong_answer().detail(error.to_string()))
     }
 
     /// For a request that has an effect. If the lease ends before the answer, the error is `08007`.
@@ -41,6 +41,7 @@ impl Cluster {
     ///
     /// # Errors
     /// When the name is taken, or the node does not answer or belongs to another cluster.
+    #[boxed]
     pub async fn add_node(&self, new: NewNode) -> Result<Arc<NodeDef>> {
         self.admin_with_effect(AdminRequest::AddNode(new)).await
     }
@@ -49,17 +50,20 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 unless the node is stale, and any loss is accepted.
+    #[boxed]
     pub async fn restore_stale_node(&self, def: &NodeDef, accept_data_loss: bool) -> Result<usize> {
         self.admin_with_effect(AdminRequest::RestoreStaleNode { node: def.name.clone(), accept_data_loss }).await
     }
 
     /// Compares the replicas of a chunk.
+    #[boxed]
     pub async fn verify(&self, chunk: ChunkKey) -> Result<Verified> {
         let (digests, differ) = self.admin(AdminRequest::Verify(chunk)).await?;
         Ok(Verified { digests, differ })
     }
 
     /// The committed replicas of these tables. A leader of the previous release lists those of the whole database.
+    #[boxed]
     pub async fn replicas(
         &self,
         database: &str,
@@ -71,6 +75,7 @@ impl Cluster {
 
     /// # Errors
     /// Why the goal will not be reached for the time being.
+    #[boxed]
     pub async fn has_reached(&self, goal: &ReplicaGoal) -> Result<bool> {
         self.admin(AdminRequest::HasReached(goal.clone())).await
     }
@@ -79,6 +84,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 if they have none or different ones.
+    #[boxed]
     pub async fn tier(&self) -> Result<Tier> {
         self.admin(AdminRequest::Tier).await
     }
@@ -87,6 +93,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 without a bucket; the bucket's, the log's.
+    #[boxed]
     pub async fn claim_tier(&self) -> Result<usize> {
         self.admin_with_effect(AdminRequest::ClaimTier).await
     }
@@ -95,6 +102,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 before the upgrade is finalized.
+    #[boxed]
     pub async fn deletions(&self, tables: Vec<TableId>) -> Result<Vec<Deletions>> {
         self.catalog().require(Gate::Purges, "listing deleted rows")?;
         self.admin(AdminRequest::Deletions(tables)).await
@@ -105,6 +113,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 before the upgrade is finalized; the nodes'.
+    #[boxed]
     pub async fn purge(&self, tables: Vec<TableId>, until: CommitSeq) -> Result<Vec<Deletions>> {
         self.catalog().require(Gate::Purges, "VACUUM FULL")?;
         self.admin(AdminRequest::Purge { tables, until }).await
@@ -116,6 +125,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 42704 unless the name is one of `CatalogState::hold_names`; the log's.
+    #[boxed]
     pub async fn take_hold(&self, name: &str, age_max: Duration) -> Result<()> {
         self.admin(AdminRequest::TakeHold { name: name.to_owned(), age_max }).await
     }
@@ -124,6 +134,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The log's.
+    #[boxed]
     pub async fn move_hold(&self, name: &str, snapshot: CommitSeq, age_max: Duration) -> Result<()> {
         self.admin(AdminRequest::MoveHold { name: name.to_owned(), snapshot, age_max }).await
     }
@@ -132,11 +143,13 @@ impl Cluster {
     ///
     /// # Errors
     /// 72000 unless the hold keeps the first one, and 55000 while the times of the commits are not known. The message says why.
+    #[boxed]
     pub async fn held_period(&self, name: &str, after: CommitSeq, until: CommitSeq) -> Result<Period> {
         self.admin(AdminRequest::HeldPeriod { name: name.to_owned(), after, until }).await
     }
 
     /// The transaction of the session `asking_pid` is left out.
+    #[boxed]
     pub async fn status(&self, asking_pid: Option<i32>) -> Result<ClusterStatus> {
         self.report();
         self.admin(AdminRequest::Status { asking_pid }).await
@@ -180,6 +193,7 @@ impl Cluster {
     }
 
     /// Sends the notifications of a transaction that has nothing else to commit.
+    #[boxed]
     pub async fn notify(&self, notifications: Notifications) -> Result<()> {
         self.admin_with_effect(AdminRequest::Notify(notifications)).await
     }

@@ -14,7 +14,7 @@ use cluster::{Link, Mirror};
 use definitions::TableDef;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
-use proto::{CommitSeq, Error, NodeName, Positions, QueryId, Result, TxnId};
+use proto::{CommitSeq, Error, NodeName, Positions, QueryId, Result, TxnId, boxed};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::Deref;
@@ -96,6 +96,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Of evaluating the expressions.
+    #[boxed]
     pub async fn with_computed_keys(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
         let rows = without_key_blanks(table, rows);
         if table.computed_keys().next().is_none() {
@@ -176,6 +177,7 @@ impl Cluster {
     }
 
     /// Waits for the end of the transactions that this server's sessions have open now.
+    #[boxed]
     pub async fn open_transactions_ended(&self) {
         let last = self.running.lock().open.keys().next_back().copied().unwrap_or(0);
         let is_open = || self.running.lock().open.range(..=last).any(|(_, open)| open.progress.owner.pid().is_some());

@@ -26,7 +26,7 @@ mod staging;
 mod transaction;
 pub mod voting;
 
-pub use backup::{CatalogBackup, ChunksFromBackup, PartialRestore, SegmentRestore};
+pub use backup::{CatalogBackup, ChunksFromBackup, PartialRestore, SegmentRestore, decode_period, encode_period};
 pub use handle::{BackupDestination, Cluster, Succession};
 pub use locks::{Locks, RowName, RowTurn};
 pub use slots::{OwnedSlot, Window};

@@ -7,7 +7,7 @@ use super::{History, due_chunks, tiering_changes};
 use catalog::{Action, Age, CatalogChange, Job};
 use futures::future::BoxFuture;
 use gateway::Cluster;
-use proto::{Clock, Error, Result, SqlState};
+use proto::{Clock, Error, Result, SqlState, boxed};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +41,7 @@ impl Scheduler {
     }
 
     /// Until stopped. Runs under way are given up then; what they committed stays.
+    #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let (mut tasks, mut running) = (JoinSet::new(), HashMap::<Id, (u32, AbortHandle)>::new());
         let (mut timetable, mut places, mut overdue) = (Timetable::default(), Places::default(), Overdue::default());

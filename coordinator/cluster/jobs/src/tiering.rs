@@ -3,8 +3,8 @@
 use catalog::{CatalogChange, ChunkMove};
 use definitions::{ChunkDef, ChunkTier};
 use gateway::Cluster;
-use proto::Result;
 use proto::tier::TierStats;
+use proto::{Result, boxed};
 use std::sync::Arc;
 
 /// A changed chunk is written again when nobody has written to it for so long,
@@ -16,6 +16,7 @@ const CHANGED_PART: u64 = 10;
 ///
 /// # Errors
 /// `55000` if the cluster has no tier; those of the nodes.
+#[boxed]
 pub async fn tiering_changes(cluster: &Cluster, old: &[Arc<ChunkDef>], now_us: i64) -> Result<Vec<CatalogChange>> {
     cluster.tier().await?;
     let (mut changes, mut tiered) = (Vec::new(), Vec::new());

@@ -5,7 +5,7 @@
 
 use crate::{Activity, OpenSession, SessionRegistry};
 use gateway::Cluster;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -58,6 +58,7 @@ impl<T> Collected<T> {
 
 impl SessionRegistry {
     /// The sessions of all servers, by pid.
+    #[boxed]
     pub async fn activity(&self, cluster: &Cluster) -> Result<Collected<Vec<Activity>>> {
         let replies = self.ask::<Vec<Activity>>(cluster, None, Question::Activity).await?;
         let mut all = replies.map(|replies| replies.concat());
@@ -65,35 +66,41 @@ impl SessionRegistry {
         Ok(all)
     }
 
+    #[boxed]
     pub async fn sessions_count(&self, cluster: &Cluster, database: &str) -> Result<Collected<usize>> {
         let counts = self.ask::<usize>(cluster, None, Question::SessionsIn { database: database.to_owned() }).await?;
         Ok(counts.map(|counts| counts.iter().sum()))
     }
 
     /// Sessions of jobs, and those of a silent server, do not count.
+    #[boxed]
     pub async fn clients_count(&self, cluster: &Cluster, role: &str) -> Result<usize> {
         let counts = self.ask::<usize>(cluster, None, Question::ClientsOf { role: role.to_owned() }).await?;
         Ok(counts.value.iter().sum())
     }
 
     /// `Cancels::close_resting` on every server.
+    #[boxed]
     pub async fn close_resting(&self, cluster: &Cluster, role: &str) -> Result<()> {
         self.ask::<()>(cluster, None, Question::CloseResting { role: role.to_owned() }).await.map(drop)
     }
 
     /// The role that has logged in to a session.
+    #[boxed]
     pub async fn owner_of(&self, cluster: &Cluster, pid: i32) -> Result<Option<String>> {
         let mut owners = self.ask::<Option<String>>(cluster, Some(server_of(pid)), Question::Owner { pid }).await?;
         Ok(owners.value.pop().flatten())
     }
 
     /// Whether there is such a session. A CancelRequest does not tell.
+    #[boxed]
     pub async fn signal(&self, cluster: &Cluster, pid: i32, signal: Signal) -> Result<Collected<bool>> {
         let found = self.ask::<bool>(cluster, Some(server_of(pid)), Question::Signal { pid, signal }).await?;
         Ok(found.map(|found| found.contains(&true)))
     }
 
     /// The latest samples of each server's metrics. A server of an earlier release stays silent.
+    #[boxed]
     pub async fn samples(&self, cluster: &Cluster, count: usize) -> Result<Vec<Value>> {
         Ok(self.ask::<Vec<Value>>(cluster, None, Question::Samples { count }).await?.value.concat())
     }

@@ -10,7 +10,7 @@ use crate::tick::{Attempt, Writes, may_pass};
 use catalog::Job;
 use cluster::status::FailingRule;
 use proto::metrics::METRICS;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -66,6 +66,7 @@ impl Runner {
     }
 
     /// Until the group is paused or removed.
+    #[boxed]
     pub async fn run(mut self) {
         self.unread = self.read_state(STATE_PATIENCE).await.err();
         if let Some(error) = &self.unread {

@@ -10,7 +10,7 @@ use definitions::continuous::{Coverage, RANGES_MAX};
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::Maintenance;
-use proto::{Result, TableId, TimeRanges};
+use proto::{Result, TableId, TimeRanges, boxed};
 use service::RowStream;
 use std::sync::Arc;
 
@@ -27,9 +27,10 @@ impl Erasure {
     ///
     /// # Errors
     /// `55000` before the upgrade is finalized. Those of locks and of nodes.
+    #[boxed]
     pub async fn begin(session: &mut dyn Host, view: TableId) -> Result<Erasure> {
         let catalog = lock(session, view, "DELETE of a continuous aggregate").await?;
-        Box::pin(finished::begin_if_needed(session, view)).await?;
+        finished::begin_if_needed(session, view).await?;
         // Its partials must go on standing for the rows that exist, so they can no longer be what it shows.
         if catalog.aggregate(view)?.materialized_only {
             Box::pin(finished::begin_if_possible(session, view)).await?;
@@ -52,6 +53,7 @@ impl Erasure {
     ///
     /// # Errors
     /// Of planning and of nodes.
+    #[boxed]
     pub async fn candidates(&self, session: &mut dyn Host) -> Result<RowStream> {
         let Partials { aggregate, coverage, .. } = &self.partials;
         let mut all = Vec::new();
@@ -77,6 +79,7 @@ impl Erasure {
     ///
     /// # Errors
     /// Of nodes.
+    #[boxed]
     pub async fn remove(&mut self, session: &mut dyn Host, rows: &RecordBatch) -> Result<()> {
         let addresses = Addresses::of(rows)?;
         let addresses = addresses.chosen(&self.met.first(&addresses))?;
@@ -87,6 +90,7 @@ impl Erasure {
 
     /// # Errors
     /// Those of a refresh.
+    #[boxed]
     pub async fn finish(self, session: &mut dyn Host) -> Result<()> {
         let Erasure { mut partials, changed, .. } = self;
         let (view, buckets) = (partials.aggregate.view, partials.aggregate.bucket.buckets_around(&changed));
@@ -103,6 +107,7 @@ impl Erasure {
 ///
 /// # Errors
 /// As [`Erasure::begin`].
+#[boxed]
 pub async fn truncate(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = lock(session, view, "TRUNCATE of a continuous aggregate").await?;
     let aggregate = catalog.aggregate(view)?;

@@ -11,7 +11,7 @@ use definitions::continuous::{ContinuousDef, Coverage, Finished, Finishing, Shap
 use definitions::view::ViewQuery;
 use futures::StreamExt;
 use planner::{Bindable, Layout, Maintenance};
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges, boxed};
 use service::Notice;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +27,7 @@ pub fn views_to_lock(catalog: &CatalogState, view: TableId) -> Vec<TableId> {
 ///
 /// # Errors
 /// Of locks.
+#[boxed]
 pub async fn lock_over(session: &mut dyn Host, table: TableId) -> Result<Vec<TableId>> {
     let catalog = session.catalog().await;
     let views: Vec<_> = catalog.aggregates_over(table).filter(|it| it.finished.is_some()).map(|it| it.view).collect();
@@ -40,6 +41,7 @@ pub async fn lock_over(session: &mut dyn Host, table: TableId) -> Result<Vec<Tab
 ///
 /// # Errors
 /// Of its query.
+#[boxed]
 pub async fn begin_if_needed(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
@@ -53,6 +55,7 @@ pub async fn begin_if_needed(session: &mut dyn Host, view: TableId) -> Result<()
 ///
 /// # Errors
 /// Of its query.
+#[boxed]
 pub async fn keep_joined_rows(session: &mut dyn Host, view: TableId) -> Result<()> {
     let views = session.catalog().await.aggregates_from(view);
     Partials::lock(session, &views).await?;
@@ -74,6 +77,7 @@ pub(crate) async fn begin_if_possible(session: &mut dyn Host, view: TableId) -> 
 ///
 /// # Errors
 /// Of its query.
+#[boxed]
 pub async fn follow_definition(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let aggregate = catalog.aggregate(view)?;
@@ -201,6 +205,7 @@ async fn cease(session: &mut dyn Host, view: TableId) -> Result<()> {
 ///
 /// # Errors
 /// `0A000` for an aggregate that cannot store finished rows, and as [`drop_states`].
+#[boxed]
 pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet<u32>, what: &str) -> Result<()> {
     let catalog = Partials::lock(session, &[view]).await?;
     let (aggregate, definition) = (catalog.aggregate(view)?, view_of(&catalog, view)?);
@@ -223,6 +228,7 @@ pub async fn keep_rows(session: &mut dyn Host, view: TableId, changed: &BTreeSet
 ///
 /// # Errors
 /// Of nodes, and `55000` if the bucket that is filling now needs the partials.
+#[boxed]
 pub async fn drop_states(session: &mut dyn Host, view: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(finished) = catalog.aggregate(view)?.finished.filter(|it| it.count_column.is_some()) else {

@@ -7,7 +7,7 @@ use definitions::continuous::ContinuousDef;
 use futures::future::BoxFuture;
 use gateway::{Cluster, Transaction};
 use planner::{Bindable, Engine, QueryContext};
-use proto::{Result, TableId, TimeRanges};
+use proto::{Result, TableId, TimeRanges, boxed};
 use service::{Notice, RowStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,6 +71,7 @@ pub enum Commits {
 ///
 /// # Errors
 /// `40001` if another transaction has changed the aggregate or has dropped chunks of its hypertable.
+#[boxed]
 pub async fn put(session: &mut dyn Host, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
     let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
     session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await

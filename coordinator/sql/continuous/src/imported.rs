@@ -10,7 +10,7 @@ use definitions::continuous::{Bucket, ContinuousDef, Coverage, Imported, times_o
 use definitions::{ColumnDef, TableDef};
 use futures::StreamExt;
 use planner::Layout;
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges, boxed};
 use std::sync::Arc;
 use tree::{Builder, Column, FromItem, Reader, RelationName};
 use types::PgType;
@@ -31,11 +31,12 @@ pub struct ImportBuckets {
 /// # Errors
 /// `42804` for a table with other columns than the aggregate's, `55000` if history would be lost, `0A000` for an aggregate whose rows
 /// cannot be told by their buckets, and those of reading the table.
+#[boxed]
 pub async fn import_buckets(session: &mut dyn Host, import: ImportBuckets) -> Result<()> {
     session.lock(&[(import.rows, Mode::AccessShare)]).await?;
     let views = finished::views_to_lock(&*session.catalog().await, import.view);
     Partials::lock(session, &views).await?;
-    Box::pin(finished::begin_if_needed(session, import.view)).await?;
+    finished::begin_if_needed(session, import.view).await?;
     let catalog = session.catalog().await;
     if !import.are_dropped {
         catalog.require(Gate::AggregateHistory, "importing buckets whose rows are not dropped")?;

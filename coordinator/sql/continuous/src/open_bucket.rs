@@ -5,7 +5,7 @@ use crate::{Host, policies};
 use catalog::Tag;
 use definitions::ChunkDef;
 use definitions::continuous::ContinuousDef;
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges, boxed};
 use std::sync::Arc;
 
 /// The present, and the bucket that has it.
@@ -38,6 +38,7 @@ impl OpenBucket {
 ///
 /// # Errors
 /// `55000` if a chunk must stay and the caller is no job.
+#[boxed]
 pub async fn droppable(
     session: &mut dyn Host,
     table: TableId,

@@ -12,7 +12,7 @@ use futures::TryStreamExt;
 use gateway::ingest::Addresses;
 use planner::{Layout, Maintenance};
 use proto::failpoint::Bug;
-use proto::{Error, Result, SqlState, TableId, TimeRange, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRange, TimeRanges, boxed};
 use service::{Notice, RowStream};
 use std::sync::Arc;
 
@@ -34,6 +34,7 @@ impl Partials {
     ///
     /// # Errors
     /// Of locks.
+    #[boxed]
     pub async fn lock(session: &mut dyn Host, views: &[TableId]) -> Result<Arc<CatalogState>> {
         let catalog = session.catalog().await;
         let tables = views.iter().map(|view| Ok(&**catalog.partials_of(catalog.aggregate(*view)?)));
@@ -50,6 +51,7 @@ impl Partials {
     ///
     /// # Errors
     /// Of nodes that have changed chunks.
+    #[boxed]
     pub async fn open(session: &mut dyn Host, view: TableId) -> Result<Partials> {
         let mut partials = Partials::open_with(session, view, true).await?;
         let catalog = session.catalog().await;
@@ -104,9 +106,10 @@ impl Partials {
         Ok(layout.outdated(aggregate, catalog.chunks(aggregate.partials).times()))
     }
 
+    #[boxed]
     pub async fn query(&self, session: &mut dyn Host, query: Maintenance) -> Result<RowStream> {
         let context = session.query_context().await?;
-        Box::pin(session.engine().maintain(&self.aggregate, &query, &context)).await
+        session.engine().maintain(&self.aggregate, &query, &context).await
     }
 
     /// The buckets at these times in which the source has rows that the aggregate counts.
@@ -215,6 +218,7 @@ impl Partials {
     }
 
     /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
+    #[boxed]
     pub async fn clear(&mut self, session: &mut dyn Host, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
         if self.aggregate.has_states() {
             self.remove(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
@@ -244,6 +248,7 @@ impl Partials {
     }
 
     /// Removes the imported and the finished rows of these buckets.
+    #[boxed]
     pub async fn remove_rows(&self, session: &mut dyn Host, buckets: &TimeRanges) -> Result<()> {
         self.remove(session, Maintenance::LocateRows(buckets.clone())).await
     }
@@ -283,6 +288,7 @@ impl Partials {
     }
 
     /// Adds what a `Maintenance::Compute` gives.
+    #[boxed]
     pub async fn add(&mut self, session: &mut dyn Host, compute: Maintenance) -> Result<()> {
         if !self.aggregate.has_states() {
             return Ok(());
@@ -298,6 +304,7 @@ impl Partials {
     }
 
     /// The columns for imported buckets may be left out.
+    #[boxed]
     pub async fn write(session: &mut dyn Host, table: &TableDef, mut columns: Vec<ArrayRef>) -> Result<()> {
         let (missing, rows_count) = (&table.columns[columns.len()..], columns[Layout::START].len());
         columns.extend(missing.iter().map(|column| new_null_array(&column.ty.arrow(), rows_count)));
@@ -308,12 +315,14 @@ impl Partials {
 
     /// As `close`, for a transaction that writes rows of the hypertable again without changing what the aggregate reads of them. It
     /// has excluded other writers before `open`.
+    #[boxed]
     pub async fn close_for_rewrite(self, session: &mut dyn Host) -> Result<()> {
         session.transaction().lock().await.renew_refresh_point(self.aggregate.view);
         self.close(session).await
     }
 
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
+    #[boxed]
     pub async fn close(mut self, session: &mut dyn Host) -> Result<()> {
         // The partials count rows that this transaction may yet remove, and no node would then report their series as changed.
         self.coverage.stale = self.coverage.stale.union(&self.own_spans());

@@ -3,7 +3,7 @@
 use crate::Host;
 use catalog::{Action, Age, CatalogState, Tag};
 use definitions::continuous::ContinuousDef;
-use proto::{Result, TimeRanges};
+use proto::{Result, TimeRanges, boxed};
 
 /// The start and the end of a policy. `None` is no bound.
 type Offsets = (Option<Age>, Option<Age>);
@@ -12,6 +12,7 @@ type Offsets = (Option<Age>, Option<Age>);
 ///
 /// # Errors
 /// Of the function that tells the present of an integer time column.
+#[boxed]
 pub async fn window_of(session: &mut dyn Host, aggregate: &ContinuousDef, (start, end): Offsets) -> Result<TimeRanges> {
     let mut times = TimeRanges::all();
     if start.or(end).is_some() {

@@ -3,7 +3,7 @@
 use crate::{Host, Partials, finished};
 use catalog::CatalogState;
 use definitions::continuous::RANGES_MAX;
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges, boxed};
 use std::sync::Arc;
 
 /// The most that one step takes, in time slices of the hypertable.
@@ -53,8 +53,9 @@ impl Refresh {
     ///
     /// # Errors
     /// Of the definition's query and of nodes. The step can then run again.
+    #[boxed]
     pub async fn step(&mut self, session: &mut dyn Host) -> Result<Option<u64>> {
-        Box::pin(finished::begin_if_needed(session, self.view)).await?;
+        finished::begin_if_needed(session, self.view).await?;
         let (mut partials, catalog) = (Partials::open(session, self.view).await?, session.catalog().await);
         let (aggregate, is_forced) = (Arc::clone(&partials.aggregate), self.cause == Cause::Force);
         let extent = catalog.extent(&aggregate);

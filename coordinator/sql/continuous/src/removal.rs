@@ -8,7 +8,7 @@ use crate::{Cause, Host, Partials, Refresh, finished, policies};
 use catalog::{CatalogChange, CatalogState, errors};
 use cluster::locks::Mode;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
-use proto::{Result, TableId, TimeRange, TimeRanges};
+use proto::{Result, TableId, TimeRange, TimeRanges, boxed};
 use service::Notice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +33,7 @@ impl Removal {
     ///
     /// # Errors
     /// Of the function that tells the present of an integer time column.
+    #[boxed]
     pub async fn of(session: &mut dyn Host, catalog: &CatalogState, table: TableId) -> Result<Removal> {
         let mut guarded = Vec::new();
         for aggregate in catalog.aggregates_over(table).filter(|_| catalog.keeps_history()).collect::<Vec<_>>() {
@@ -92,6 +93,7 @@ impl Removal {
     ///
     /// # Errors
     /// `40001` if another transaction has changed an aggregate since that snapshot. Those of a refresh.
+    #[boxed]
     pub async fn keep_buckets(self, session: &mut dyn Host) -> Result<()> {
         let guarded = self.guarded.into_iter().filter(|own| !own.buckets.is_empty()).collect::<Vec<_>>();
         let locks = guarded.iter().map(|own| (own.aggregate.partials, Mode::Exclusive)).collect::<Vec<_>>();
@@ -156,6 +158,7 @@ impl Partials {
 ///
 /// # Errors
 /// Those of a refresh.
+#[boxed]
 pub async fn truncate_source(session: &mut dyn Host, table: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let views = catalog.aggregates_over(table).map(|aggregate| aggregate.view).collect::<Vec<_>>();
@@ -164,7 +167,7 @@ pub async fn truncate_source(session: &mut dyn Host, table: TableId) -> Result<(
     }
     Partials::lock(session, &views).await?;
     for &view in &views {
-        Box::pin(finished::begin_if_needed(session, view)).await?;
+        finished::begin_if_needed(session, view).await?;
     }
     let catalog = session.catalog().await;
     let (mut removal, mut kept) = (Removal::of(session, &catalog, table).await?, BTreeMap::new());

@@ -7,7 +7,7 @@
 use super::{Block, BlockParser, CopyOptions, LineSplitter};
 use arrow::array::RecordBatch;
 use proto::budget::{self, Buffered, Load};
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
@@ -72,6 +72,7 @@ impl ParallelParser {
     ///
     /// # Errors
     /// What PostgreSQL gives for the data, with its `CONTEXT`.
+    #[boxed]
     pub async fn push(&mut self, bytes: &[u8]) -> Result<Vec<RecordBatch>> {
         self.splitter.block_bytes_min = block_bytes_min(&self.load);
         let Some(block) = self.splitter.push(bytes)? else { return Ok(Vec::new()) };
@@ -87,6 +88,7 @@ impl ParallelParser {
     ///
     /// # Errors
     /// As `push`.
+    #[boxed]
     pub async fn finish(&mut self) -> Result<Vec<RecordBatch>> {
         if let Some(block) = self.splitter.finish() {
             self.start(block).await?;

@@ -14,8 +14,8 @@ use crate::constraint::foreign_keys;
 use crate::lookup::table_with;
 use catalog::{CatalogState, Privilege, Subject};
 use cluster::locks::Mode;
-use proto::Result;
 use proto::failpoint::Bug;
+use proto::{Result, boxed};
 use syntax::ast::{
     AlterObjectStmt, AlterTableCmd, ColumnChange, ConstrType, Constraint, CreateStmt, CreateTrigStmt, DdlStmt,
     DropStmt, IndexStmt, ObjectType, ObjectWithArgs, PartitionCmd, PublicationAlteration, PublicationObjSpec,
@@ -49,6 +49,7 @@ impl Locks {
     ///
     /// # Errors
     /// `55P03` after `lock_timeout`, `40P01` for a deadlock, `40001` for a name that the snapshot gets wrong.
+    #[boxed]
     pub async fn take(&self, session: &mut dyn Context) -> Result<()> {
         let mut held = Vec::new();
         // The statement itself reports why it may not write.

@@ -8,7 +8,7 @@ use crate::lookup::{check_exist, table_with};
 use catalog::CatalogState;
 use catalog::temporary::is_temporary;
 use cluster::admin::Deletions;
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId, boxed};
 use service::Notice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use syntax::ast::{MaintenanceStmt, ObjectType, QualifiedName};
 ///
 /// # Errors
 /// `42P01` for a table that does not exist, and `42501` for CLUSTER and REINDEX of another role's object.
+#[boxed]
 pub async fn tables(session: &mut dyn Context, statement: &MaintenanceStmt) -> Result<Vec<TableId>> {
     let names = statement.objects.iter().map(QualifiedName::schema_and_name).collect::<Vec<_>>();
     if statement.kind == ObjectType::Table {
@@ -55,6 +56,7 @@ pub async fn tables(session: &mut dyn Context, statement: &MaintenanceStmt) -> R
 ///
 /// # Errors
 /// `25001` in a transaction that has made changes; those of `Cluster::purge`.
+#[boxed]
 pub async fn vacuum_full(session: &mut dyn Context, tables: &[TableId]) -> Result<()> {
     let transaction = session.transaction();
     // Several statements in one message share a transaction too, and its own deletions could not be purged.

@@ -16,7 +16,7 @@ use crate::{
     Context, comment, database, label, ownership, partition, publication, sequence, system_settings, tablespace, tuning,
 };
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 use service::Outcome;
 use syntax::ast::{AlterTableCmd, AlterTableStmt, DdlStmt, DropStmt, Ident, ObjectType, ViewStmt};
 
@@ -24,6 +24,7 @@ use syntax::ast::{AlterTableCmd, AlterTableStmt, DdlStmt, DropStmt, Ident, Objec
 ///
 /// # Errors
 /// As PostgreSQL.
+#[boxed]
 pub async fn run(session: &mut dyn Context, statement: &DdlStmt) -> Result<Outcome> {
     let altered = partition::Altered::by(session, statement).await?;
     let before = session.catalog().await;

@@ -11,7 +11,7 @@ use continuous::{Commits, lock_of_drop};
 use ddl::{Context, NewHypertable};
 use definitions::TableDef;
 use pgcatalog::{Row, Value};
-use proto::{Result, TableId};
+use proto::{Result, TableId, boxed};
 use std::sync::Arc;
 use tree::signatures::Kind;
 use types::PgType;
@@ -21,6 +21,7 @@ use types::PgType;
 ///
 /// # Errors
 /// `55P03` after `lock_timeout`, `40P01` for a deadlock.
+#[boxed]
 pub async fn lock_for(session: &mut dyn Context, args: &Arguments) -> Result<()> {
     let Some((lock, oid)) = function_of(args).lock.zip(args.first_oid()) else { return Ok(()) };
     let catalog = session.catalog().await;
@@ -78,6 +79,7 @@ pub fn call(
 ///
 /// # Errors
 /// As `create_hypertable`, `add_dimension` and the options of compression.
+#[boxed]
 pub async fn make_hypertable(session: &mut dyn Context, table: &TableDef, wanted: &NewHypertable) -> Result<()> {
     let (catalog, mut afterwards) = (session.catalog().await, Afterwards::default());
     let statistics = &Statistics::new(Arc::clone(session.cluster()), catalog, session.database().to_owned());
@@ -94,6 +96,7 @@ impl Afterwards {
     ///
     /// # Errors
     /// Those of the jobs, refreshes and moves.
+    #[boxed]
     pub async fn finish(self, session: &mut dyn Context, may_commit: bool) -> Result<()> {
         for work in self.upkeep {
             let commits = if may_commit { session.commits().await } else { Commits::Never };

@@ -119,7 +119,7 @@ impl Rechunking {
         }
         transaction.lock().await.end_rewrite().await?;
         for partials in kept {
-            Box::pin(partials.close_for_rewrite(session.host())).await?;
+            partials.close_for_rewrite(session.host()).await?;
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use functions::error::to_error;
 use futures::TryStreamExt;
 use lowering::Evaluator;
 use planner::Relation;
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 use resources::Spool;
 use std::sync::Arc;
 use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn, Volatility};
@@ -49,6 +49,7 @@ impl RowExpressions {
     ///
     /// # Errors
     /// For what the engine cannot compute, and of the rights on what the expressions read and call.
+    #[boxed]
     pub async fn new(session: &mut Session, exprs: &[Expr], inputs: &[Column]) -> Result<RowExpressions> {
         let (method, basis) = match exprs.iter().all(Evaluator::serves) {
             true => evaluator(session, exprs, inputs).await?,
@@ -62,6 +63,7 @@ impl RowExpressions {
     ///
     /// # Errors
     /// As `new`; `55000` for one that could not be upgraded.
+    #[boxed]
     pub async fn of_table(session: &mut Session, table: &TableDef, stored: &[&Stored]) -> Result<RowExpressions> {
         let inputs = row_of(table, &mut Builder::default());
         let exprs = stored.iter().map(|stored| stored.over(&reader(table, &inputs))).collect::<Result<Vec<_>>>()?;
@@ -96,6 +98,7 @@ impl RowExpressions {
     ///
     /// # Errors
     /// Of computing them; `0A000` for what needs a session if there is none.
+    #[boxed]
     pub async fn values(&self, session: Option<&mut Session>, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         match (&self.compiled.method, session) {
             _ if rows.num_rows() == 0 => {

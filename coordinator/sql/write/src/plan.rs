@@ -21,7 +21,7 @@ use datafusion::scalar::ScalarValue;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{Demand, TableDef};
 use gateway::RowTurn;
-use proto::{Error, Result, Shortcut, SqlState};
+use proto::{Error, Result, Shortcut, SqlState, boxed};
 use service::{Outcome, OutputColumn, Tag};
 use std::sync::Arc;
 use syntax::ast::{InsertStmt, Statement};
@@ -69,6 +69,7 @@ impl ComputedRows {
 ///
 /// # Errors
 /// What PostgreSQL reports when it analyses the statement.
+#[boxed]
 pub async fn prepare(
     session: &mut Session,
     statement: &Statement,
@@ -99,7 +100,7 @@ pub async fn prepare(
     let bind = |environment: &Environment| bind_write(statement, declared, &Environment { variables, ..*environment });
     let (write, basis) = Box::pin(bound(session, bind)).await?;
     let basis = Some(basis.with_time(write.reads_zone, write.reads_clock));
-    let plan = Box::pin(plan_of(session, &write, is_for_client, way)).await?;
+    let plan = plan_of(session, &write, is_for_client, way).await?;
     Ok(WritePlan { basis, variables: Arc::clone(variables), ..plan })
 }
 
@@ -107,6 +108,7 @@ pub async fn prepare(
 ///
 /// # Errors
 /// `42501`, `25006`, and those of planning its queries.
+#[boxed]
 pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: bool, way: Way) -> Result<WritePlan> {
     let target = Target::of(&*session.catalog().await, &bound.write.target)?;
     let table = Arc::clone(&target.table);
@@ -199,6 +201,7 @@ impl WritePlan {
     }
 
     /// The row of an INSERT that may be executed again, if computing it has effects.
+    #[boxed]
     pub async fn computed_rows(&self, session: &mut Session, params: &[ScalarValue]) -> Result<Option<ComputedRows>> {
         let Action::Insert(plan) = &self.action else { return Ok(None) };
         let Some(row) = plan.row().filter(|row| row.is_volatile) else { return Ok(None) };
@@ -216,6 +219,7 @@ impl WritePlan {
     ///
     /// # Errors
     /// Of the queries, the rules and the nodes; the run is then to be rolled back.
+    #[boxed]
     pub async fn run(
         &self,
         session: &mut Session,
@@ -369,6 +373,7 @@ impl WritePlan {
 ///
 /// # Errors
 /// Of the lock, and of planning.
+#[boxed]
 pub async fn renew(
     session: &mut Session,
     statement: &Statement,
@@ -385,13 +390,14 @@ pub async fn renew(
         if is_good {
             return Ok(());
         }
-        *renewed = Some(Box::pin(plan_again(session, statement, prepared)).await?);
+        *renewed = Some(plan_again(session, statement, prepared).await?);
     }
     Err(gateway::redefined(&prepared.table().name))
 }
 
 /// # Errors
 /// Of planning; `0A000` if the statement would now return other columns.
+#[boxed]
 pub async fn plan_again(session: &mut Session, statement: &Statement, prepared: &WritePlan) -> Result<WritePlan> {
     proto::mark!("retry: a write is planned again");
     let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();

@@ -12,7 +12,7 @@ use definitions::policy::PolicyCommand;
 use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
 use planner::target::{ADDRESS, Narrowing};
 use planner::{Dependencies, Relation, Restricted};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
+use proto::{ColumnId, Error, Result, SqlState, TableId, boxed};
 use std::sync::Arc;
 use tree::{Action, Builder, Reader, RelationName, Right, Write};
 use types::PgType;
@@ -188,6 +188,7 @@ impl Target {
     ///
     /// # Errors
     /// `42P01`, `55000` for a view, `42501`, `25006`.
+    #[boxed]
     pub async fn of_copy(session: &mut Session, name: &(Option<String>, String)) -> Result<Target> {
         session.check_writable("INSERT")?;
         let catalog = session.catalog().await;
@@ -236,6 +237,7 @@ impl Target {
     ///
     /// # Errors
     /// Of the locks.
+    #[boxed]
     pub async fn lock(&self, session: &mut Session, mode: Mode) -> Result<()> {
         let is_view = self.table.has_instead_triggers();
         if is_view || !self.views.is_empty() {

@@ -18,7 +18,7 @@ use definitions::{Constraint, Demand, TableDef};
 use gateway::Transaction;
 use gateway::ingest::{Addresses, RowSet};
 use proto::upsert::{ColumnRule, Overwrite};
-use proto::{Result, Shortcut, TableId, WriteKind};
+use proto::{Result, Shortcut, TableId, WriteKind, boxed};
 use resources::Spool;
 use service::RowStream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,6 +165,7 @@ impl Writer {
 
     /// As `begin`, for new rows that will come without a session. Returns how far they have come by then. They `have_series_keys`
     /// if the server has computed these.
+    #[boxed]
     pub async fn begin_load(&mut self, session: &mut Session, to: &Target, have_series_keys: bool) -> Result<Progress> {
         let is_handled = |demand: Demand<'_>| match demand {
             Demand::Constraint(Constraint::Key(_)) | Demand::ReferencedBy(_) => true,
@@ -225,6 +226,7 @@ impl Writer {
 
     /// Carries rows from their BEFORE triggers to staging. Several `parts` are returned and staged in the order of their last
     /// carried column. Without a session, foreign keys are checked at the commit.
+    #[boxed]
     pub async fn write(&mut self, session: Option<&mut Session>, parts: Vec<Changes>) -> Result<()> {
         match session {
             Some(session) if self.stages_each || parts.len() > 1 && self.shows_order() => {
@@ -267,6 +269,7 @@ impl Writer {
     }
 
     /// As `write` of new rows after `begin_load`, but the caller stages what is left of them.
+    #[boxed]
     pub async fn pass_new(&mut self, rows: RecordBatch, progress: Progress) -> Result<Option<RecordBatch>> {
         Ok(self.pass(None, vec![Changes::inserted(rows, progress)]).await?.and_then(|rows| rows.new))
     }
@@ -450,6 +453,7 @@ impl Writer {
     }
 
     /// Stages the rest, and waits until the nodes have taken all removals and checked all keys.
+    #[boxed]
     pub async fn finish(&mut self) -> Result<()> {
         assert!(
             !self.removal.as_ref().is_some_and(Removal::makes_history),

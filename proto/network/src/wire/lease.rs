@@ -5,7 +5,7 @@ use crate::tls::Encryption;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use proto::frames::{Applicant, FramePipe, FrameSender, Part};
-use proto::{Error, PeerIdentity, Result, SqlState};
+use proto::{Error, PeerIdentity, Result, SqlState, boxed};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
@@ -15,6 +15,7 @@ use tonic::{Status, Streaming};
 ///
 /// # Errors
 /// When it cannot be reached, or refuses this process's certificate.
+#[boxed]
 pub async fn open_lease(address: &str, encryption: &Encryption, identity: PeerIdentity) -> Result<FramePipe> {
     let mut client = peers::connect(address, encryption).await?;
     let (sender, parts) = FrameSender::channel();

@@ -9,13 +9,14 @@ use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
 use super::{convert, error, health, lease, v1};
 use crate::tls::{Encryption, Member};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use hyper_util::client::legacy::connect::HttpConnector;
 use proto::frames::Applicant;
 use proto::health::StopTarget;
 use proto::peer::ClockReading;
-use proto::{Error, MESSAGE_BYTES_MAX, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Reaction, Result, SqlState};
+use proto::{Error, MESSAGE_BYTES_MAX, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Reaction, Result, SqlState, boxed};
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
@@ -46,12 +47,13 @@ const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Hears what other coordinators say on `listener`, until `shutdown` completes. Gateways go to `applicants`.
+#[boxed]
 pub async fn serve_peer(
     peer: Arc<dyn Peer>,
     applicants: mpsc::Sender<Applicant>,
     listener: TcpListener,
     encryption: Encryption,
-    shutdown: impl Future<Output = ()> + Send,
+    shutdown: BoxFuture<'static, ()>,
 ) -> io::Result<()> {
     let service = CoordinatorServer::new(Ear { peer, applicants }).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let routes = Routes::new(InterceptedService::new(service, only(Member::Coordinator)));
@@ -175,12 +177,13 @@ fn parts(mut log: Bytes) -> impl Iterator<Item = v1::PeerMessage> {
 ///
 /// # Errors
 /// Always: why it was lost, or why one side refused the other.
+#[boxed]
 pub async fn share(
     address: &str,
     member: u64,
     encryption: &Encryption,
     peer: &dyn Peer,
-    messages: &mut (impl Stream<Item = Bytes> + Unpin),
+    messages: &mut (dyn Stream<Item = Bytes> + Send + Unpin),
 ) -> Error {
     match try_share(address, member, encryption, peer, messages).await {
         Ok(()) => Error::new(SqlState::CONNECTION_FAILURE, "the connection was closed").reaction(Reaction::Retry),
@@ -192,6 +195,7 @@ pub async fn share(
 ///
 /// # Errors
 /// Its answer, or why it gave none.
+#[boxed]
 pub async fn check_stop_at(address: &str, encryption: &Encryption, target: StopTarget) -> Result<()> {
     let mut client = connect(address, encryption).await?;
     let answer = client.check_stop(health::target_to(target)).await;
@@ -204,6 +208,7 @@ pub struct PeerClient(CoordinatorClient<Channel>);
 impl PeerClient {
     /// # Errors
     /// 08001 when no member answers at `address`.
+    #[boxed]
     pub async fn connect(address: &str, encryption: &Encryption) -> Result<PeerClient> {
         connect(address, encryption).await.map(PeerClient)
     }
@@ -212,6 +217,7 @@ impl PeerClient {
     ///
     /// # Errors
     /// Its answer, or why it gave none.
+    #[boxed]
     pub async fn announce(&mut self, me: PeerIdentity, body: Bytes) -> Result<Bytes> {
         let answer = self.0.announce(v1::Announcement { identity: Some(convert::peer_to(me)), body }).await;
         answer.map(|reply| reply.into_inner().body).map_err(|status| error::from_status(status, Reaction::Retry))
@@ -241,7 +247,7 @@ async fn try_share(
     member: u64,
     encryption: &Encryption,
     peer: &dyn Peer,
-    messages: &mut (impl Stream<Item = Bytes> + Unpin),
+    messages: &mut (dyn Stream<Item = Bytes> + Send + Unpin),
 ) -> Result<()> {
     let lost = |status: Status| match status.details().is_empty() {
         // It broke; a refusal has details.

@@ -11,10 +11,12 @@ use super::v1::publisher_server::{Publisher as PublisherService, PublisherServer
 use super::{convert, error, health, multiplex, v1};
 use crate::tls::{Encryption, Member};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt};
 use hyper::server::conn::http2::Builder;
 use prost::Message;
+use proto::boxed;
 use proto::data_node::{DataNode, FragmentMessage, FragmentStream};
 use proto::ipc::BatchEncoder;
 use proto::tier::SetAccess;
@@ -50,17 +52,27 @@ pub async fn serve_node<N: DataNode + Publisher>(
     node: Arc<N>,
     listener: TcpListener,
     encryption: Encryption,
-    shutdown: impl Future<Output = ()> + Send,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> io::Result<()> {
+    serve_roles(node.clone(), node, listener, encryption, Box::pin(shutdown)).await
+}
+
+#[boxed]
+async fn serve_roles(
+    node: Arc<dyn DataNode>,
+    publisher: Arc<dyn Publisher>,
+    listener: TcpListener,
+    encryption: Encryption,
+    shutdown: BoxFuture<'static, ()>,
 ) -> io::Result<()> {
     let (serving, stopping) = watch::channel(());
     let process = ProcessId::new(node.process());
-    let adapter =
-        Adapter { node: node.clone() as Arc<dyn DataNode>, stopping: stopping.clone(), process: process.clone() };
+    let adapter = Adapter { node, stopping: stopping.clone(), process: process.clone() };
     let service = DataNodeServer::new(adapter)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let service = InterceptedService::new(Framed(service), process.clone());
-    let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping, process })
+    let publisher = PublisherServer::new(Adapter { node: publisher, stopping, process })
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let routes = Routes::new(InterceptedService::new(service, only(Member::Coordinator)))
         .add_service(InterceptedService::new(Framed(publisher), only(Member::Node)));

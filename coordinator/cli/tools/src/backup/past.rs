@@ -23,7 +23,7 @@ pub struct Past {
 
 impl Past {
     pub fn decoded(&self) -> anyhow::Result<Period> {
-        Ok(serde_json::from_str(&self.period)?)
+        Ok(gateway::decode_period(&self.period)?)
     }
 
     /// The period that ends with its backup `own`, given the backups that are there.

@@ -19,7 +19,7 @@ use super::layer::Damaged;
 use super::manifest::Entry;
 use super::purge;
 use super::repository::Repository;
-use proto::ClusterId;
+use proto::{ClusterId, boxed};
 use std::io::ErrorKind;
 use tokio::task::block_in_place;
 
@@ -38,6 +38,7 @@ pub async fn run_when_due(
 
 /// Gives the backups that it has removed. The one that was just `made` stays, however old its moment. So does the newest one
 /// that left no chunk out.
+#[boxed]
 pub async fn run(
     repository: &Repository,
     cluster: ClusterId,

@@ -26,7 +26,7 @@ use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use futures::future::try_join_all;
 use gateway::{ChunksFromBackup, PartialRestore};
-use proto::{ChunkId, CommitSeq, ReplicaId};
+use proto::{ChunkId, CommitSeq, ReplicaId, boxed};
 use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
@@ -43,6 +43,7 @@ const BATCH_CHUNKS_MAX: usize = 500;
 const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 const RANGE_HINT: &str = "--at chooses another backup, and --older-than and --newer-than choose other chunks";
 
+#[boxed]
 pub async fn run(args: Restore) -> anyhow::Result<()> {
     let repository = Repository::open(&args.repository, args.key.read()?)?;
     let entries = clusters::chosen(repository.entries().await?, args.cluster.as_deref())?;

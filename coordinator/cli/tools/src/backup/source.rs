@@ -9,7 +9,7 @@ use definitions::ChunkDef;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use gateway::{Cluster, Transaction};
-use proto::{ChunkId, CommitSeq, SqlState};
+use proto::{ChunkId, CommitSeq, SqlState, boxed};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio_postgres::Client;
@@ -21,6 +21,7 @@ pub enum SnapshotReader {
 }
 
 impl SnapshotReader {
+    #[boxed]
     pub async fn connect(login: &Login, as_of: &str) -> anyhow::Result<SnapshotReader> {
         let client = login.connect(login.config("seriatim backup")?.options(NO_IDLE_TIMEOUTS)).await?;
         client.batch_execute("SET statement_timeout = 0; SET TIME ZONE 'UTC'").await?;

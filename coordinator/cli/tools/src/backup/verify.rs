@@ -7,12 +7,13 @@ use super::manifest::Entry;
 use super::repository::Repository;
 use super::scratch::Scratch;
 use anyhow::{Context, ensure};
-use proto::{CommitSeq, ReplicaId};
+use proto::{CommitSeq, ReplicaId, boxed};
 use std::collections::BTreeMap;
 use std::io::Write;
 
 /// # Errors
 /// When there is no backup, or one of them cannot be restored.
+#[boxed]
 pub async fn run(place: &str, key: Option<Key>) -> anyhow::Result<()> {
     let repository = Repository::open(place, key)?;
     let entries = repository.entries().await?;

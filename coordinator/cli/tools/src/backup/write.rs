@@ -15,7 +15,7 @@ use catalog::{BackupId, Period};
 use definitions::ChunkDef;
 use futures::TryStreamExt;
 use gateway::CatalogBackup;
-use proto::{ClusterId, CommitSeq, Rng, SqlState, SystemRng};
+use proto::{ClusterId, CommitSeq, Rng, SqlState, SystemRng, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -69,6 +69,7 @@ impl fmt::Display for Written {
     }
 }
 
+#[boxed]
 pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationToken) -> anyhow::Result<Written> {
     let catalog = unless_stopped(stop, source.catalog()).await?;
     let manifest = Manifest::new(catalog);
@@ -231,7 +232,7 @@ impl Writer {
                 return Ok(Vec::new());
             }
         };
-        let period = block_in_place(|| serde_json::to_string(&period))?;
+        let period = block_in_place(|| gateway::encode_period(&period));
         let since_us = base.manifest.past.as_ref().and_then(|past| past.unbroken_since_us).unwrap_or(base.time_us);
         let (from_us, unbroken_since_us) = (base.time_us, Some(since_us));
         self.manifest.past = Some(Past { from_us, unbroken_since_us, period, forgotten: BTreeMap::new() });

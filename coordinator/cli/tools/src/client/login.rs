@@ -6,6 +6,7 @@ use super::url::{self, Parameters};
 use crate::client_tls::{self, Encrypted, SslMode, lacks_password};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::ValueEnum;
+use proto::boxed;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -186,6 +187,7 @@ impl Login {
     ///
     /// # Errors
     /// When there is no server, or it does not let one in.
+    #[boxed]
     pub async fn connect(&self, config: &Config) -> anyhow::Result<Client> {
         let options = format!("{} -c {}=on", config.get_options().unwrap_or_default(), super::BUILTINS_ONLY);
         let mut config = config.clone();

@@ -15,6 +15,7 @@ use crate::terminal::tell;
 use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use proto::boxed;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -77,6 +78,7 @@ trait Encoder {
 
 /// # Errors
 /// Of the login, the query or the file. A file of that name is then as it was, unless only the commit has failed.
+#[boxed]
 pub async fn run(args: Export) -> anyhow::Result<()> {
     let (format, compression) = args.format()?;
     ensure!(!args.spreadsheet || matches!(format, Format::Csv | Format::Xlsx), "--spreadsheet applies to CSV");

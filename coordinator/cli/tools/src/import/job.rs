@@ -14,6 +14,7 @@ use super::write::{Part, Writer};
 use anyhow::ensure;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
+use proto::boxed;
 
 /// The error for a file that is noted as loaded, if its rows cannot all be found.
 #[derive(Debug)]
@@ -57,6 +58,7 @@ impl Destination<'_> {
     ///
     /// # Errors
     /// [`Unchecked`], and those of `duplicates::compare`.
+    #[boxed]
     pub async fn plan(&self, connection: &mut dyn Connection, input: Input) -> anyhow::Result<Job> {
         let (outline, action) = (&input.outline, self.options.action());
         let target = Target::find(connection, self.table, &outline.columns).await?;
@@ -133,6 +135,7 @@ impl Destination<'_> {
     }
 
     /// Runs `Table::definition`, in a transaction of the caller's. An earlier table of this name may have left its notes.
+    #[boxed]
     pub async fn create(&self, connection: &mut dyn Connection, definition: &str) -> anyhow::Result<()> {
         connection.run(definition).await?;
         match self.notes {

@@ -40,6 +40,7 @@ use fit::Fit;
 use job::Destination;
 use notes::Notes;
 use options::LoadOptions;
+use proto::boxed;
 use sniffer::{InputFile, Plan, ReadOptions, has_table_ending};
 use std::io::{IsTerminal, Write};
 use std::num::NonZeroUsize;
@@ -114,6 +115,7 @@ impl Import {
 
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
+#[boxed]
 pub async fn run(mut args: Import) -> anyhow::Result<()> {
     if points::is_meant(&args)? {
         return points::run(&args).await;

@@ -7,7 +7,7 @@
 use super::connection::{Connection, SqlError, texts};
 use super::input::Outline;
 use super::table::Table;
-use proto::SqlState;
+use proto::{SqlState, boxed};
 use std::collections::BTreeSet;
 use syntax::literal;
 
@@ -69,6 +69,7 @@ impl Notes {
     ///
     /// # Errors
     /// The server's.
+    #[boxed]
     pub async fn open(connection: &mut dyn Connection, target: Option<&Table>) -> anyhow::Result<Option<Notes>> {
         let chosen = Notes::choose(connection, target).await?;
         let Some(Notes { name, is_missing: true, .. }) = &chosen else { return Ok(chosen) };
@@ -86,6 +87,7 @@ impl Notes {
     }
 
     /// As `open`, but creates nothing.
+    #[boxed]
     pub async fn find(connection: &mut dyn Connection, target: Option<&Table>) -> anyhow::Result<Option<Notes>> {
         Ok(Notes::choose(connection, target).await?.filter(|notes| !notes.is_missing))
     }

@@ -10,7 +10,7 @@ use super::connection::{Connection, SqlError, texts};
 use super::existing::Existing;
 use super::table::{Table, inferred_comment, quoted};
 use anyhow::ensure;
-use proto::SqlState;
+use proto::{SqlState, boxed};
 use serde::{Deserialize, Serialize};
 use syntax::literal;
 
@@ -55,6 +55,7 @@ impl TypeChange {
 ///
 /// # Errors
 /// The server's, with a remedy.
+#[boxed]
 pub async fn apply(connection: &mut dyn Connection, table: &Table, changes: &[TypeChange]) -> anyhow::Result<String> {
     if changes.is_empty() {
         return Ok(String::new());

@@ -15,7 +15,7 @@ use super::write::{BEGIN, Written};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Parser;
 use futures::TryStreamExt;
-use proto::SqlState;
+use proto::{SqlState, boxed};
 use serde::{Deserialize, Serialize};
 use sniffer::{InputFile, Plan, ReadOptions};
 use std::fs::File;
@@ -74,6 +74,7 @@ impl Request {
 }
 
 /// The names and types of the table's columns, if it exists.
+#[boxed]
 pub async fn existing_columns(connection: &mut dyn Connection, table: &str) -> anyhow::Result<Existing> {
     let table = Table::named(table)?;
     Existing::find(connection, &table).await
@@ -85,6 +86,7 @@ impl Prepared {
     ///
     /// # Errors
     /// Those of the command. The session is left in its transaction then.
+    #[boxed]
     pub async fn load(
         &mut self,
         connection: &mut dyn Connection,

@@ -10,7 +10,7 @@ use super::target::Target;
 use anyhow::{Context, bail, ensure};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use proto::SqlState;
+use proto::{SqlState, boxed};
 use std::collections::HashSet;
 use syntax::literal;
 
@@ -93,6 +93,7 @@ impl Writer {
 
     /// # Errors
     /// The server's, with the lines of the file that they concern.
+    #[boxed]
     pub async fn write(&self, connection: &mut dyn Connection, mut part: Part) -> anyhow::Result<Written> {
         let table = &self.target.name;
         let others = self.target.columns.iter().enumerate().filter(|(at, _)| !self.key.contains(at));

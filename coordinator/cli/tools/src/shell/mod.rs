@@ -21,6 +21,7 @@ use anyhow::{Context, ensure};
 use completion::Names;
 use input::{Input, Line, Terminal};
 use output::{Format, Output};
+use proto::boxed;
 use scanner::{Item, Scanner};
 use statement::Transfer;
 use std::io::{BufReader, Cursor, IsTerminal};
@@ -65,6 +66,7 @@ struct Shell {
 
 /// # Errors
 /// When there is no server, or a statement that was not typed fails.
+#[boxed]
 pub async fn run(args: SqlClient) -> anyhow::Result<()> {
     let login = match &args.target {
         Some(database) => args.login.switched(database, None)?,

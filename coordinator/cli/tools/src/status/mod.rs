@@ -10,6 +10,7 @@ use anyhow::Context;
 use cluster::status::{ClusterStatus, Health, Problem, Report};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use proto::boxed;
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -35,6 +36,7 @@ pub struct Status {
 }
 
 /// The exit code is that of a Nagios plugin: 0 healthy, 1 warning, 2 critical, 3 unknown.
+#[boxed]
 pub async fn run(args: Status) -> ExitCode {
     let report = match ask_all(&args.login).await {
         Ok(status) => Report::of(status, args.backup_age_max),

@@ -3,7 +3,7 @@
 use crate::{BackupDestination, Cluster};
 use catalog::{BackupPolicy, Job};
 use cluster::errors::refused;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use std::sync::Arc;
 
 impl Cluster {
@@ -26,6 +26,7 @@ impl Cluster {
 
     /// # Errors
     /// 42501 when the job's owner is no superuser any more; those of the backup.
+    #[boxed]
     pub async fn run_backup(self: Arc<Self>, job: &Job, policy: &BackupPolicy) -> Result<()> {
         if !self.catalog().role(&policy.owner)?.superuser {
             return Err(Error::new(

@@ -19,7 +19,7 @@ use proto::failpoint::Bug;
 use proto::tier::SetAccess;
 use proto::{
     ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
-    TimeRanges,
+    TimeRanges, boxed,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -41,6 +41,17 @@ pub struct CatalogBackup {
     /// The dirty spans of the aggregates that have finished rows, by their views. Of one that is missing, all spans count as dirty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dirty: BTreeMap<TableId, TimeRanges>,
+}
+
+/// The JSON in which a backup stores a period. It is written here, beside the catalog's, so that no other crate compiles the code for it.
+pub fn encode_period(period: &Period) -> String {
+    serde_json::to_string(period).expect("the log keeps a catalog in the same way")
+}
+
+/// # Errors
+/// If the text is not from [`encode_period`].
+pub fn decode_period(json: &str) -> serde_json::Result<Period> {
+    serde_json::from_slice(json.as_bytes())
 }
 
 impl CatalogBackup {
@@ -117,6 +128,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `catalog_backup`.
+    #[boxed]
     pub async fn unchanged_chunks(&mut self, after: CommitSeq) -> Result<Vec<u8>> {
         let CatalogBackup { snapshot, catalog, .. } = self.backup_moment()?;
         let choice = self.replica_choice().await?;
@@ -139,6 +151,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.
+    #[boxed]
     pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
         let CatalogBackup { snapshot, catalog, .. } = self.backup_moment()?;
         let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
@@ -159,6 +172,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Here: 72000 when no replica can be read. Among the frames: as `chunk_backup`.
+    #[boxed]
     pub async fn dropped_chunk_backup(&mut self, chunk: &Arc<ChunkDef>, after: CommitSeq) -> Result<FrameStream> {
         let (cluster, until) = (Arc::clone(&self.cluster), self.snapshot().seq());
         let mut reason = "no data node has it any more".to_owned();
@@ -214,6 +228,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Of the commit.
+    #[boxed]
     pub async fn complete_backup(self: &Arc<Self>) -> Result<()> {
         self.change(vec![CatalogChange::SetLastBackup(self.clock.now_us())]).await
     }
@@ -225,6 +240,7 @@ impl Cluster {
 
     /// # Errors
     /// 55000 unless this cluster is new, or was left in the middle of a restore.
+    #[boxed]
     pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
         let (fitted, chunks) = self.catalog().fitted(backup.into_restored(), restorer, || self.new_replica_id())?;
         self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await?;
@@ -240,6 +256,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 unless this session is restoring the cluster.
+    #[boxed]
     pub async fn tier_restored(self: &Arc<Self>, chunk: ChunkId, restorer: Restorer) -> Result<()> {
         let catalog = self.catalog();
         let chunk = catalog.chunk_by_id(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;

@@ -8,7 +8,7 @@ use arrow::compute::cast;
 use arrow::error::ArrowError;
 use catalog::{CatalogChange, CatalogState, ChunkMove, Numbers, Restored, Selection, errors};
 use definitions::{ChunkDef, TableDef};
-use proto::{Error, Result, SlotSet, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SlotSet, SqlState, TableId, TimeRanges, boxed};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -146,6 +146,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `write`.
+    #[boxed]
     pub async fn write_restored(&mut self, former: TableId, rows: RecordBatch) -> Result<u64> {
         let (table, unchecked) = (self.restored_table(former)?, self.unchecked_count());
         let mut rows = with_types_of(&table, &rows).map_err(|error| {

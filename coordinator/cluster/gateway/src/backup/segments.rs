@@ -22,7 +22,7 @@ use cluster::runtime::task;
 use definitions::Replica;
 use futures::channel::mpsc::{Sender, channel};
 use futures::{SinkExt, StreamExt};
-use proto::{ChunkId, CommitSeq, Error, FrameStream, MESSAGE_BYTES_MAX, NodeReplicas, Result, SqlState};
+use proto::{ChunkId, CommitSeq, Error, FrameStream, MESSAGE_BYTES_MAX, NodeReplicas, Result, SqlState, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -83,6 +83,7 @@ impl SegmentRestore {
     ///
     /// # Errors
     /// As `new`; 22023 for other bytes.
+    #[boxed]
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
         self.unread.extend_from_slice(&bytes);
         while let Some((chunk, frame)) = self.next_frame()? {
@@ -101,6 +102,7 @@ impl SegmentRestore {
     ///
     /// # Errors
     /// As `write`; those of the nodes, except for the failure of one whose chunks have other replicas.
+    #[boxed]
     pub async fn finish(mut self) -> Result<()> {
         if !self.unread.is_empty() {
             return Err(invalid("a frame is cut short"));

@@ -19,7 +19,7 @@ use cluster::leader::Notice;
 use cluster::runtime::sleep;
 use cluster::slots::{ListedSlot, NewSlot, SlotNotice, SlotRequest};
 use owned::Claim;
-use proto::{Error, Lsn, Positions, Result, SqlState};
+use proto::{Error, Lsn, Positions, Result, SqlState, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,7 @@ const DROP_INTERVAL: Duration = Duration::from_millis(50);
 impl Cluster {
     /// # Errors
     /// 55000 before the upgrade is finalized.
+    #[boxed]
     pub async fn positions(&self) -> Result<Arc<Positions>> {
         if let Some(known) = self.positions.get() {
             return Ok(Arc::clone(known));
@@ -40,11 +41,13 @@ impl Cluster {
     }
 
     /// The end of the latest commit.
+    #[boxed]
     pub async fn current_lsn(&self) -> Result<Lsn> {
         Ok(self.positions().await?.end(self.snapshot()))
     }
 
     /// Those of all databases, by name.
+    #[boxed]
     pub async fn slots(&self) -> Result<Vec<ListedSlot>> {
         self.admin(AdminRequest::Slot(SlotRequest::List)).await
     }
@@ -53,6 +56,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 42602, 42622 or 42710 for its name, 58P01 for its plugin, and 53400 for too many.
+    #[boxed]
     pub async fn create_slot(self: &Arc<Self>, new: NewSlot, pid: i32) -> Result<OwnedSlot> {
         if !PLUGINS.contains(&new.plugin.as_str()) {
             let error =
@@ -70,6 +74,7 @@ impl Cluster {
 
     /// # Errors
     /// 42704 if there is no such slot, 55006 if it is in use, and 55000 if it is lost or belongs to another database.
+    #[boxed]
     pub async fn own_slot(self: &Arc<Self>, name: &str, database: &str, pid: i32) -> Result<OwnedSlot> {
         let claim = Claim::new(self, name, self.positions().await?);
         let request =
@@ -84,6 +89,7 @@ impl Cluster {
     ///
     /// # Errors
     /// 42704 if there is no such slot. 55006 if it is in use, unless the caller `waits`.
+    #[boxed]
     pub async fn drop_slot(&self, name: &str, pid: i32, waits: bool) -> Result<()> {
         loop {
             let request = AdminRequest::Slot(SlotRequest::Drop { name: name.to_owned(), pid });

@@ -11,7 +11,7 @@ use cluster::runtime::{sleep, timeout};
 use cluster::slots::{CatalogCommits, ChangedChunks, GrantedSlot, SlotNotice, SlotRequest, SlotToken, slot_lost};
 use parking_lot::Mutex;
 use proto::failpoint::Bug;
-use proto::{CommitSeq, Error, Lsn, Positions, Result, TableId};
+use proto::{CommitSeq, Error, Lsn, Positions, Result, TableId, boxed};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,6 +68,7 @@ impl OwnedSlot {
     ///
     /// # Errors
     /// As `next_window`.
+    #[boxed]
     pub async fn snapshot(&self) -> Result<Window> {
         self.next_window(CommitSeq::ZERO, |_| BTreeMap::<TableId, ()>::new()).await
     }
@@ -128,6 +129,7 @@ impl OwnedSlot {
     }
 
     /// Marks the slot as lost, because changes that it needs are gone. Returns the error for its client.
+    #[boxed]
     pub async fn give_up(&self, reason: &str) -> Error {
         let told =
             self.claim.ask::<()>(SlotRequest::GiveUp { token: self.claim.token, reason: reason.to_owned() }).await;
@@ -164,6 +166,7 @@ impl OwnedSlot {
     ///
     /// # Errors
     /// 55000 for a position before the slot's, and if the slot is lost.
+    #[boxed]
     pub async fn advance(&self, to: Lsn) -> Result<Lsn> {
         let minimum = self.confirmed();
         if to < minimum {

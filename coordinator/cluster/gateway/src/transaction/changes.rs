@@ -9,7 +9,7 @@ use cluster::leader::{Answer, Request, wait};
 use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
 use proto::failpoint::Bug;
-use proto::{ChunkId, CommitSeq, Result, TableId, TimeRanges};
+use proto::{ChunkId, CommitSeq, Result, TableId, TimeRanges, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -137,6 +137,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Of the nodes that have changed chunks.
+    #[boxed]
     pub async fn secure_changes(&mut self, aggregate: &ContinuousDef) -> Result<Vec<Arc<ChunkDef>>> {
         let times = self.cluster.changed(&self.base, aggregate).await;
         let choice = self.replica_choice().await?;
@@ -159,6 +160,7 @@ impl Cluster {
     }
 
     /// The times that may have changed since the aggregate's refresh, for those chunks of `catalog` that have any.
+    #[boxed]
     pub async fn changed(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> BTreeMap<ChunkId, TimeRanges> {
         let (table, before) = (aggregate.hypertable, self.catalog());
         let answer = self.leader.call(Request::Changed { table, after: aggregate.coverage.refreshed }).await;

@@ -23,7 +23,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use proto::failpoint::Bug;
-use proto::{ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, failpoint};
+use proto::{
+    ChunkId, CommitSeq, Error, NodeName, NodeTransactions, Result, Shortcut, SqlState, TableId, boxed, failpoint,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -45,6 +47,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Nothing happened; except under 08007, where it is not known.
+    #[boxed]
     pub async fn commit(mut self) -> Result<CommitSeq> {
         if let Err(error) = self.complete_changes() {
             Box::pin(self.abort()).await;
@@ -94,6 +97,7 @@ impl Transaction {
     }
 
     /// Forgets everything, here and on the nodes.
+    #[boxed]
     pub async fn abort(mut self) {
         abort(&mut self).await;
     }

@@ -18,7 +18,7 @@ use arrow::array::RecordBatch;
 use arrow::util::display::array_value_to_string;
 use cluster::leader::Notice;
 use cluster::locks::{Mode, Object, Term, Wanted};
-use proto::{Result, TableId};
+use proto::{Result, TableId, boxed};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +46,7 @@ impl Transaction {
     ///
     /// # Errors
     /// 40P01 for a deadlock, 55P03 when a wait exceeds the limit.
+    #[boxed]
     pub async fn lock_referenced(
         &mut self,
         referenced: TableId,
@@ -89,6 +90,7 @@ impl Transaction {
     ///
     /// # Errors
     /// 53200 when there are too many locks.
+    #[boxed]
     pub async fn try_lock_keys(&mut self, referenced: TableId, keys: &RecordBatch) -> Result<Option<Wanted>> {
         let (owner, term, mode) = (self.owner, Term::Transaction(self.id.number), Mode::Exclusive);
         let keys = keys.slice(0, keys.num_rows().min(FOR_UPDATE_MAX.saturating_sub(self.own_keys.locked.len())));

@@ -9,7 +9,7 @@ use catalog::ChunkKey;
 use definitions::{ChunkDef, TableDef};
 use proto::failpoint::Bug;
 use proto::metrics::METRICS;
-use proto::{Changed, ChunkWrite, Result, Slot, WriteKind};
+use proto::{Changed, ChunkWrite, Result, Slot, WriteKind, boxed};
 use std::sync::Arc;
 
 /// A write by key, and its place.
@@ -36,6 +36,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `write`.
+    #[boxed]
     pub async fn chunk_of_key(&mut self, table: &TableDef, time: i64, slot: Slot) -> Result<Option<Arc<ChunkDef>>> {
         let sub = self.staging.sub();
         self.follow_replicas().await?;
@@ -58,6 +59,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `replace`.
+    #[boxed]
     pub async fn change_by_key(&mut self, change: &KeyedChange<'_>) -> Result<Option<Changed>> {
         let replicas = &change.chunk.replicas;
         let primary = self.cluster.nodes.link(&replicas[0].node)?;
@@ -88,6 +90,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `write`.
+    #[boxed]
     pub async fn change_at_commit(&mut self, change: &KeyedChange<'_>) -> Result<bool> {
         let ([only], true) = (&change.chunk.replicas[..], self.staging.commits_next_block()) else { return Ok(false) };
         self.note_change(change)?;

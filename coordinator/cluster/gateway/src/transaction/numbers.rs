@@ -10,7 +10,7 @@ use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, IdKind, Request, wait};
 use cluster::locks::{Mode, Object, Owner, Term, Wanted};
 use cluster::running::OwnPosition;
-use proto::{ReplicaId, Result, TableId};
+use proto::{ReplicaId, Result, TableId, boxed};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::atomic::Ordering;
@@ -58,6 +58,7 @@ impl Cluster {
     ///
     /// # Errors
     /// `2200H` when there are not as many; the lock's; the log's.
+    #[boxed]
     pub async fn next_numbers(&self, user: SequenceUser, sequence: &SequenceDef, count: usize) -> Result<Vec<i64>> {
         let own = self.with_own_position(user.owner, sequence.id, |position| {
             (0..count).map(|_| sequence.advance(position)).collect::<Result<Vec<_>>>()
@@ -84,6 +85,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The lock's; the log's.
+    #[boxed]
     pub async fn set_number(
         &self,
         user: SequenceUser,
@@ -148,6 +150,7 @@ impl Transaction {
     ///
     /// # Errors
     /// The lock's.
+    #[boxed]
     pub async fn lock_sequence(&mut self, sequence: &SequenceDef, limit: Option<Duration>) -> Result<SequencePosition> {
         let (id, term) = (sequence.id, Term::Transaction(self.id.number));
         let wanted = Wanted { owner: self.owner, object: Object::Table(id), mode: Mode::ShareRowExclusive, term };

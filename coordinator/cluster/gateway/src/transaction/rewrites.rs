@@ -9,7 +9,7 @@ use super::migration::{Effect, Migration, Write, unsent_values};
 use super::state::Transaction;
 use catalog::{CatalogChange, CatalogState, Tag};
 use definitions::continuous::RANGES_MAX;
-use proto::{ChunkId, Lsn, Result, SubTxn, TableId, TimeRanges};
+use proto::{ChunkId, Lsn, Result, SubTxn, TableId, TimeRanges, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each rewrite and write comes with the first sub-transaction that has made it.
@@ -88,6 +88,7 @@ impl Transaction {
 
     /// # Errors
     /// As `flush`, which it includes.
+    #[boxed]
     pub async fn end_rewrite(&mut self) -> Result<()> {
         self.rewrites.running.clear();
         self.rewrites.successors.clear();

@@ -7,7 +7,7 @@ use super::journal::Noted;
 use super::state::Transaction;
 use catalog::CatalogState;
 use cluster::leader::Request;
-use proto::{Result, SubTxn};
+use proto::{Result, SubTxn, boxed};
 use std::sync::Arc;
 
 /// A place in a transaction: what came before it stays when the transaction is taken back.
@@ -27,6 +27,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Of what came before.
+    #[boxed]
     pub async fn savepoint(&mut self) -> Result<Savepoint> {
         self.staging.flush().await?;
         // Going back to the savepoint would undo a later hand-over, and cannot mend one that fails.
@@ -48,6 +49,7 @@ impl Transaction {
     ///
     /// # Errors
     /// A node was lost, or lost the transaction. It is then neither here nor there: abort it, or try again.
+    #[boxed]
     pub async fn rollback_to(&mut self, savepoint: Savepoint) -> Result<()> {
         drop(self.own_keys.take_known());
         let changes = self.changes.get(..savepoint.changes_count).unwrap_or(&self.changes);

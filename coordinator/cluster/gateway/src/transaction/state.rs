@@ -17,7 +17,7 @@ use cluster::running::Phase;
 use cluster::{Reads, Snapshot};
 use definitions::{KeyDef, TableDef};
 use proto::failpoint::Bug;
-use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, Shortcuts, SqlState, TableId, TxnId};
+use proto::{ChunkId, CommitSeq, Error, NodeName, OwnChanges, Result, Shortcuts, SqlState, TableId, TxnId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -341,6 +341,7 @@ impl Transaction {
 
     /// Waits until the nodes have everything that was written so far, and have found nothing wrong with it. Behind the last
     /// statement `commit` may find that out, too.
+    #[boxed]
     pub async fn flush(&mut self) -> Result<()> {
         self.staging.end_statement().await?;
         self.check_holders()?;
@@ -354,6 +355,7 @@ impl Transaction {
     }
 
     /// What it has written so far, and nothing that it writes later; `None` when that is nothing. Waits for rows on their way.
+    #[boxed]
     pub async fn own_changes(&mut self) -> Result<Option<OwnChanges>> {
         self.staging.flush().await?;
         // What a new holder is given must lie below `until`.
@@ -430,6 +432,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As `Transaction::change` and `Transaction::commit`.
+    #[boxed]
     pub async fn change(self: &Arc<Self>, changes: Vec<CatalogChange>) -> Result<()> {
         let mut transaction = self.begin();
         transaction.lock_for_drops(&changes).await?;

@@ -8,7 +8,7 @@ use cluster::leader::Request;
 use cluster::locks::KeyRange;
 use definitions::{Constraint, TableDef};
 use proto::footprint::{bytes_of, detached};
-use proto::{Result, TableId};
+use proto::{Result, TableId, boxed};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -70,6 +70,7 @@ impl Transaction {
     ///
     /// # Errors
     /// 40P01 for a deadlock, 55P03 when a wait exceeds the limit.
+    #[boxed]
     pub async fn lock_keys(
         &mut self,
         constraint: u32,

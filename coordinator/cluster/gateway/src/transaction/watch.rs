@@ -14,7 +14,9 @@ use catalog::CatalogState;
 use definitions::TableDef;
 use parking_lot::Mutex;
 use proto::purge::Columns;
-use proto::{ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind};
+use proto::{
+    ChunkLayout, ChunkWrite, Error, NodeName, NodeTransactions, Result, SubTxn, TableId, TxnId, WriteKind, boxed,
+};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 
@@ -84,6 +86,7 @@ impl Watch {
     ///
     /// # Errors
     /// `0A000` or `40001` if the row may have moved and cannot be recognized.
+    #[boxed]
     pub async fn removed_in(&self, address: Address) -> Result<Option<SubTxn>> {
         let (node, writes) = {
             let (state, row) = (self.state.lock(), Watched::Row(address));
@@ -119,6 +122,7 @@ impl Watch {
     ///
     /// # Errors
     /// As [`Watch::removed_in`].
+    #[boxed]
     pub async fn inherit(&self, earlier: &Watch, formerly: &HashMap<Address, Address>, is_partial: bool) -> Result<()> {
         let all = self.state.lock().changed_in.keys().copied().collect::<Vec<_>>();
         let mut changes = Vec::new();

@@ -19,7 +19,7 @@ use proto::failpoint::Bug;
 use proto::metrics::METRICS;
 use proto::upsert::Overwrite;
 use proto::{
-    ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, Shortcut, SqlState, WriteKind,
+    ChunkWrite, Error, NodeName, NodeTransactions, Reaction, ReplicaId, Result, Shortcut, SqlState, WriteKind, boxed,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +43,7 @@ impl Transaction {
     ///
     /// # Errors
     /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
+    #[boxed]
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         self.note_inserts(table, &batch, None);
         self.write_successors(table, batch).await
@@ -58,6 +59,7 @@ impl Transaction {
     }
 
     /// As `write`, for rows that may be the new versions of removed ones.
+    #[boxed]
     pub async fn write_successors(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         let rows_count = batch.num_rows() as u64;
         let rows = [TableRows { table, rows: batch, overwrite: None }];
@@ -78,6 +80,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `write` and `remove`. 23505 for a row that a node has not replaced.
+    #[boxed]
     pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
         self.note_inserts(table, &batch, Some(overwrite));
         let rows_count = batch.num_rows() as u64;
@@ -89,6 +92,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `upsert`. If the future is dropped, call `give_up_waiting`, and go back to a savepoint or abort.
+    #[boxed]
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         tables.iter().for_each(|one| self.note_inserts(one.table, &one.rows, one.overwrite));
         self.write_together(tables).await
@@ -208,6 +212,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `remove` and `write`.
+    #[boxed]
     pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: RecordBatch) -> Result<()> {
         let mut removals = self.claims(table, rows, WriteKind::Delete).await?;
         let blocks = self.routed(&[TableRows { table, rows: new, overwrite: None }], true, rows.keeps_keys).await?;
@@ -231,6 +236,7 @@ impl Transaction {
     ///
     /// # Errors
     /// 40001 when a row was changed or moved since it was read. After one, go back to a savepoint or abort.
+    #[boxed]
     pub async fn remove(&mut self, table: &TableDef, rows: &Addresses) -> Result<()> {
         self.claim(table, rows, WriteKind::Delete).await
     }
@@ -239,6 +245,7 @@ impl Transaction {
     ///
     /// # Errors
     /// As `remove`.
+    #[boxed]
     pub async fn claim(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<()> {
         let claims = self.claims(table, rows, kind).await?;
         self.send_claims(claims).await
@@ -249,6 +256,7 @@ impl Transaction {
     ///
     /// # Errors
     /// Those of waiting for a lock; 40001 when the replica that was read is gone.
+    #[boxed]
     pub async fn outlast_removers(&mut self, table: &TableDef, rows: &Addresses) -> Result<bool> {
         let writes = rows.writes(&table.layout(), WriteKind::Delete)?;
         let (mut read, mut by_node) = (self.chunks_of(table, &writes), BTreeMap::<NodeName, Vec<ChunkWrite>>::new());
@@ -282,6 +290,7 @@ impl Transaction {
     ///
     /// # Errors
     /// The rows are too many for one message.
+    #[boxed]
     pub async fn held(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<(i64, i64, i64)>> {
         let mut writes = rows.writes(&table.layout(), kind)?;
         self.staging.attach_shortcuts(&mut writes);
@@ -386,6 +395,7 @@ impl Transaction {
     ///
     /// # Errors
     /// `40001` if the range is not free; as `write` if no node can take the chunk.
+    #[boxed]
     pub async fn add_successor(&mut self, table: &TableDef, time: proto::TimeRange, former: &ChunkDef) -> Result<()> {
         self.follow_replicas().await?;
         let placed = self.private_chunk(table, (time.start(), proto::slots::NULL_SLOT), former.created_us)?;

@@ -8,7 +8,7 @@ use crate::sequencer::Sequencer;
 use cluster::runtime::{sleep, task, timeout};
 use proto::frames::Applicant;
 use proto::metrics::METRICS;
-use proto::{Error, PeerIdentity, Result, SqlState};
+use proto::{Error, PeerIdentity, Result, SqlState, boxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -44,6 +44,7 @@ impl Grantor {
     }
 
     /// Serves each applicant in a task of its own. Their leases end with this future.
+    #[boxed]
     pub async fn run(self: Arc<Self>, mut applicants: mpsc::Receiver<Applicant>) {
         let mut tasks = JoinSet::new();
         while let Some(applicant) = applicants.recv().await {
@@ -55,6 +56,7 @@ impl Grantor {
     }
 
     /// Refuses one applicant, or serves it until its lease ends.
+    #[boxed]
     pub async fn serve(self: Arc<Self>, applicant: Applicant) {
         let server = applicant.identity.member;
         if let Err(error) = self.grant(applicant).await {

@@ -16,7 +16,7 @@ use gateway::{Cluster, Succession};
 use network::tls::Encryption;
 use proto::frames::FramePipe;
 use proto::metrics::METRICS;
-use proto::{Error, PeerIdentity, Result, SqlState};
+use proto::{Error, PeerIdentity, Result, SqlState, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,6 +85,7 @@ impl Leases {
     ///
     /// # Errors
     /// What has ended this coordinator for good.
+    #[boxed]
     pub async fn renew(&mut self) -> Result<HeldLease> {
         let (current, search) = (&self.current, &self.search);
         let following = async move {
@@ -111,6 +112,7 @@ impl Leases {
     }
 
     /// For a process that stops: waits for the commits and aborts that are under way.
+    #[boxed]
     pub async fn close(self) {
         if let Some(current) = self.current {
             current.close().await;

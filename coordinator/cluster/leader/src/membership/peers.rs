@@ -11,7 +11,7 @@ use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
 use proto::health::{MemberHealth, StopTarget};
 use proto::peer::ClockReading;
-use proto::{Clock, Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState};
+use proto::{Clock, Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,6 +67,7 @@ impl Peers {
     }
 
     /// Carries messages until `stop`. Once.
+    #[boxed]
     pub async fn run(&self, coordinator: Arc<Coordinator>, stop: CancellationToken) {
         let mut tasks = JoinSet::new();
         while !stop.is_cancelled() {

@@ -3,7 +3,7 @@
 use crate::sequencer::Sequencer;
 use cluster::running::{ListedTransaction, OWN_LEASE, Phase, Report, lease_of};
 use proto::failpoint::Bug;
-use proto::{ClusterId, TxnId};
+use proto::{ClusterId, TxnId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -84,6 +84,7 @@ impl Sequencer {
     }
 
     /// Waits for the end of the transactions that the sessions of all servers have open now.
+    #[boxed]
     pub async fn open_transactions_ended(&self) {
         let open = || {
             self.transactions()

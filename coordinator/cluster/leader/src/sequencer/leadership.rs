@@ -7,7 +7,7 @@ use cluster::runtime::{sleep, timeout};
 use cluster::status::Roster;
 use cluster::{ClusterOptions, Link, NodeConnector};
 use futures::future::{join, join_all};
-use proto::{ClusterId, NodeChunks, Result};
+use proto::{ClusterId, NodeChunks, Result, boxed};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -73,6 +73,7 @@ impl Sequencer {
     }
 
     /// Stops watching nodes and waits for commits and aborts under way. What is not finished is in the log.
+    #[boxed]
     pub async fn close(&self) {
         self.stop.cancel();
         let finish = async {

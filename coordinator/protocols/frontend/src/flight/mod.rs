@@ -34,7 +34,7 @@ use proto::flight::{
     Answer, BatchStream, Caller, Credentials, FlightEnd, FlightServer, ForeignKeyEntry, Ingest, KeyEntry,
     PreparedQuery, Query, TableEntry,
 };
-use proto::{Clock, Error, Result, Rng, SqlState};
+use proto::{Clock, Error, Result, Rng, SqlState, boxed};
 use results::Results;
 use service::login::{DEFAULT_USER, Logins};
 use service::{Cancels, Connector};
@@ -190,6 +190,7 @@ impl Flight {
     }
 
     /// Gives back what clients have left behind, again and again.
+    #[boxed]
     pub async fn sweep(&self) {
         loop {
             tokio::time::sleep(SWEEP_INTERVAL).await;

@@ -6,7 +6,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow_clients::incoming;
 use datafusion::scalar::ScalarValue;
 use futures::TryStreamExt;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use service::{Outcome, OutputColumn, Statement};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -78,6 +78,7 @@ impl Client {
         Ok(self.execute_typed(&statement, types, parameters, &mut Immediate(&mut *reader)).await?.1)
     }
 
+    #[boxed]
     pub async fn run(&mut self, sql: &str, parameters: Vec<ScalarValue>) -> Result<()> {
         self.query(sql, parameters, &mut |_, _, _| Ok(true)).await
     }

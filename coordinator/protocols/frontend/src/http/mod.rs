@@ -39,7 +39,7 @@ use console::{Call, RequestNumbers, TOKEN_HEADER, Tokens};
 use points::WriteContext;
 use prometheus::Api;
 use proto::Origin;
-use proto::{Clock, Error, Result, Rng, SqlState};
+use proto::{Clock, Error, Result, Rng, SqlState, boxed};
 use request::Request;
 use seats::{Class, Seats};
 use serde_json::json;
@@ -110,6 +110,7 @@ impl Http {
     }
 
     /// Records the figures for the console's graphs, until it is dropped.
+    #[boxed]
     pub async fn record_samples(self: Arc<Self>) {
         console::record(&self.options.process, &*self.options.clock).await;
     }

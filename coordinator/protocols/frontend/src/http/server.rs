@@ -7,6 +7,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use network::tls::{Socket, Tls};
+use proto::boxed;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -30,6 +31,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Until `shutdown` fires and every connection has ended. Requests have their `Origin` among their extensions.
+#[boxed]
 pub async fn serve(listener: TcpListener, routes: Router, tls: Option<Arc<Tls>>, shutdown: CancellationToken) {
     let (mut connections, mut machines) = (JoinSet::new(), HashMap::<IpAddr, Weak<()>>::new());
     while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use network::tls::{Arrivals, Socket, Tls};
 use network::wire::FlightConnection;
 use proto::Origin;
-use proto::{Error, Rng, SqlState};
+use proto::{Error, Rng, SqlState, boxed};
 use service::cancel::{Cancels, Registration};
 use service::{Connector, SqlSession};
 use std::net::SocketAddr;
@@ -75,6 +75,7 @@ impl ServeOptions {
 
 /// Serves until `draining` or `shutdown` fires and every connection has ended. `shutdown` stops running statements. Clients are
 /// told `57P01`.
+#[boxed]
 pub async fn serve(
     listener: TcpListener,
     front: Arc<dyn Connector>,

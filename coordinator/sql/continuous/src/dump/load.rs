@@ -15,7 +15,7 @@ use definitions::continuous::{ContinuousDef, Coverage, Imported};
 use definitions::{ColumnDef, TableDef};
 use futures::{StreamExt, TryStreamExt};
 use planner::Layout;
-use proto::{CommitSeq, Error, Result, SqlState, TableId, TimeRange, TimeRanges};
+use proto::{CommitSeq, Error, Result, SqlState, TableId, TimeRange, TimeRanges, boxed};
 use std::sync::Arc;
 use tree::{Builder, Column, FromItem, Reader, RelationName};
 use types::PgType;
@@ -27,6 +27,7 @@ const STATE_BYTES_MAX: usize = 4 << 20;
 ///
 /// # Errors
 /// `55000` if the aggregate has history already, `42804` for rows that do not fit its query, and those of a refresh.
+#[boxed]
 pub async fn load(session: &mut dyn Host, view: TableId, dump: &TableDef) -> Result<bool> {
     let Some(state) = read_state(session, dump).await? else { return Ok(false) };
     let catalog = session.catalog().await;

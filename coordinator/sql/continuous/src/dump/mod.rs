@@ -19,7 +19,7 @@ use definitions::continuous::{ContinuousDef, Coverage, Finished};
 use definitions::view::ViewQuery;
 use definitions::{ChunkDef, TableDef};
 use gateway::{Cluster, ReplicaChoice};
-use proto::{ColumnId, CommitSeq, Error, Result, TimeRanges};
+use proto::{ColumnId, CommitSeq, Error, Result, TimeRanges, boxed};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tree::{
@@ -41,6 +41,7 @@ struct State {
 ///
 /// # Errors
 /// Of the nodes that have changed chunks.
+#[boxed]
 pub async fn state(
     cluster: &Cluster,
     catalog: &CatalogState,

@@ -20,7 +20,7 @@ use definitions::{ChunkDef, ChunkIndex};
 use gateway::Savepoint;
 use loss::{Unread, with_remedy};
 use planner::Maintenance;
-use proto::{ChunkId, Result, SqlState, TableId, TimeRanges};
+use proto::{ChunkId, Result, SqlState, TableId, TimeRanges, boxed};
 use service::Notice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -106,6 +106,7 @@ pub struct Dropping<'a> {
 impl Dropping<'_> {
     /// # Errors
     /// As a refresh.
+    #[boxed]
     pub async fn run(&self, session: &mut dyn Host, commits: Commits) -> Result<()> {
         let transaction = session.transaction();
         // Only a transaction without changes commits on its way, and `START` also holds for the next one.
@@ -131,6 +132,7 @@ impl Dropping<'_> {
     ///
     /// # Errors
     /// Of the lock.
+    #[boxed]
     pub async fn exclude_writers(&self, session: &mut dyn Host) -> Result<()> {
         session.lock_with_backoff(self.table, Mode::ShareRowExclusive, PATIENCE).await
     }

@@ -68,7 +68,7 @@ pub async fn add_column(
         session.exclude_writers(table, Mode::AccessExclusive).await?;
         for view in finished::lock_over(session.host(), table.id).await? {
             let partials = Box::pin(Partials::open(session.host(), view)).await?;
-            Box::pin(partials.close_for_rewrite(session.host())).await?;
+            partials.close_for_rewrite(session.host()).await?;
         }
         session.fill_column(&with_column, id).await?;
         if is_required {

@@ -36,7 +36,7 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterTableStmt) -> Result<
     locked(session, &catalog, found).await?;
     // New states need a refresh of all buckets, which would give their finished rows today's prices.
     if finished::has_prices(&*session.catalog().await, found.id())? {
-        Box::pin(finished::drop_states(session.host(), found.id())).await?;
+        finished::drop_states(session.host(), found.id()).await?;
     }
     let former = Former::of(session, &catalog, found).await?;
     let locked = session.catalog().await;

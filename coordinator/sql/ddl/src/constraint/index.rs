@@ -12,7 +12,7 @@ use crate::names::{checked_name, default_name, is_taken, name_of};
 use binder::Definition;
 use catalog::CatalogChange;
 use definitions::{IndexDef, IndexItem, KeyKind, Sorting, TableDef};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{Expr, IndexStmt, Location, QualifiedName, SortBy, SortByDir};
@@ -157,7 +157,7 @@ async fn bound(
 ) -> Result<Stored> {
     let catalog = session.catalog().await;
     match bind(session, of_table(table), written, definition).await {
-        Ok(stored) if !create.unique && catalog.check_readable(&stored).is_err() => {
+        Ok(stored) if !create.unique && catalog.check_readable_expression(&stored).is_err() => {
             Ok(Stored::text(written.to_string()))
         }
         Err(error) if !create.unique && binder::is_missing(&error) => {
@@ -207,6 +207,7 @@ pub async fn store_defaults_beside(session: &mut dyn Context, name: &Name) -> Re
 ///
 /// # Errors
 /// Those of changing the catalog.
+#[boxed]
 pub async fn name_default_indexes(session: &mut dyn Context, table: proto::TableId) -> Result<()> {
     let catalog = session.catalog().await;
     let clashes =

@@ -8,7 +8,7 @@ use cluster::locks::Mode;
 use definitions::computed_key::ComputedKey;
 use definitions::{KeyDef, TableDef};
 use lowering::KeyPlan;
-use proto::{ColumnId, Result, TableId};
+use proto::{ColumnId, Result, TableId, boxed};
 use tree::{Comparison, Expr, ExprKind, Stored, StoredColumn};
 
 /// The keys to replace in one table and its partitions, whose writers are kept out.
@@ -57,6 +57,7 @@ impl Rebuild {
 ///
 /// # Errors
 /// `23505` for rows that would be equal; `0A000` for a table that cannot be rewritten, or a body that no key can have.
+#[boxed]
 pub async fn reindex(session: &mut dyn Context, tables: &[TableId]) -> Result<()> {
     for id in tables {
         let catalog = session.catalog().await;

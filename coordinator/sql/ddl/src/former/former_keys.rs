@@ -9,7 +9,7 @@ use catalog::{CatalogState, Gate, temporary};
 use cluster::locks::Mode;
 use definitions::computed_key::{ComputedKey, use_former_case};
 use definitions::{ColumnDef, ColumnSource, TableDef};
-use proto::{Error, Result, TableId};
+use proto::{Error, Result, TableId, boxed};
 use std::collections::BTreeSet;
 use tree::{Expr, ExprKind, Stored, StoredColumn};
 
@@ -30,6 +30,7 @@ pub fn tables(catalog: &CatalogState) -> BTreeSet<TableId> {
 ///
 /// # Errors
 /// `23505` for rows that would be equal; `0A000` for a table that cannot be rewritten.
+#[boxed]
 pub async fn rebuild(session: &mut dyn Context, id: TableId) -> Result<()> {
     let Some(root) = session.catalog().await.table_by_id(id).cloned() else { return Ok(()) };
     session.exclude_writers(&root, Mode::AccessExclusive).await?;

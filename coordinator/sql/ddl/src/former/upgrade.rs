@@ -9,7 +9,7 @@ use crate::definition::{binding, of_domain, of_table};
 use binder::{DefinedTable, Definition, Environment, bind_definition};
 use catalog::{CatalogChange, CatalogState, DomainDef, Part, expressions};
 use definitions::{DateParsingContext, TableDef};
-use proto::{Error, Result, TableId};
+use proto::{Error, Result, TableId, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use tree::Stored;
 
@@ -44,6 +44,7 @@ fn unbound_views(catalog: &CatalogState) -> impl Iterator<Item = TableId> {
 
 /// # Errors
 /// When the transaction refuses a change.
+#[boxed]
 pub async fn bind_schema(session: &mut dyn Context, schema: &str, pass: Pass) -> Result<()> {
     let (catalog, database) = (session.catalog().await, session.database().to_owned());
     let warn = |what: String, error: Error| {
@@ -67,7 +68,7 @@ pub async fn bind_schema(session: &mut dyn Context, schema: &str, pass: Pass) ->
         for (part, former) in expressions(table) {
             let Some(text) = former.unbound() else { continue };
             let bound = bind_part(session, table, part, text).await;
-            match bound.and_then(|expression| catalog.check_readable(&expression).map(|()| expression)) {
+            match bound.and_then(|expression| catalog.check_readable_expression(&expression).map(|()| expression)) {
                 Ok(expression) => {
                     let (table, former) = (table.id, former.clone());
                     session.change(CatalogChange::ReplaceExpression { table, part, former, expression }).await?;

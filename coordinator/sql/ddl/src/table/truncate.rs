@@ -53,7 +53,7 @@ pub async fn truncate(session: &mut dyn Context, truncate: &TruncateStmt) -> Res
     foreign_keys::truncated_with(session, &mut tables, truncate.cascade).await?;
     session.fire_truncate(&tables, false).await?;
     for &table in &tables {
-        Box::pin(continuous::truncate_source(session.host(), table)).await?;
+        continuous::truncate_source(session.host(), table).await?;
         if truncate.restarts_identity {
             sequence::restart_of(session, table).await?;
         }

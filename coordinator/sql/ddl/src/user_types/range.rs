@@ -9,7 +9,7 @@ use crate::names::checked_name;
 use crate::type_names::column_type;
 use catalog::temporary::is_temporary;
 use catalog::{CatalogChange, CatalogState, TypeDef};
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 use service::Notice;
 use std::sync::Arc;
 use syntax::ast::{DefElem, QualifiedName, TypeName};
@@ -67,6 +67,7 @@ pub fn without_multirange(catalog: &CatalogState) -> Vec<&Arc<TypeDef>> {
 ///
 /// # Errors
 /// When the transaction refuses a change.
+#[boxed]
 pub async fn add_multirange(session: &mut dyn Context, oid: u32) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(former) = catalog.type_by_oid(oid).filter(|def| def.ty.partner.is_none()) else { return Ok(()) };

@@ -357,7 +357,7 @@ pub(crate) async fn make(
     Box::pin(finished::follow_definition(session.host(), view)).await?;
     if lower.is_some_and(|lower| lower.materialized_only && lower.finished.is_none()) {
         Partials::lock(session.host(), &[source.id()]).await?;
-        Box::pin(finished::begin_if_needed(session.host(), source.id())).await?;
+        finished::begin_if_needed(session.host(), source.id()).await?;
     }
     Ok(())
 }

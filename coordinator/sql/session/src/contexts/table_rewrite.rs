@@ -56,7 +56,7 @@ pub async fn refill(
     let count = count?;
     session.txn.handle().lock().await.end_rewrite().await?;
     for partials in kept {
-        Box::pin(partials.close_for_rewrite(session)).await?;
+        partials.close_for_rewrite(session).await?;
     }
     Ok(count)
 }

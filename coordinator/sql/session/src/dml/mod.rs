@@ -72,7 +72,7 @@ async fn run_plan(
         // The name may stand for another table by now, or for none.
         let is_current = write::is_current(session, plan).await;
         let Some(statement) = statement.filter(|_| !is_current) else { return Err(error) };
-        let plan = Box::pin(write::plan_again(session, statement, prepared)).await?;
+        let plan = write::plan_again(session, statement, prepared).await?;
         renewed.insert(plan).target().check_rights(session).await?;
     }
     let turn = renewed.as_ref().unwrap_or(prepared).turn(session, params).await?;
@@ -105,7 +105,7 @@ async fn run_plan(
                 }
                 // They look after their own races.
                 if !session.nesting.parts.is_running() {
-                    Box::pin(write::run_deferred_checks(session, false)).await?;
+                    write::run_deferred_checks(session, false).await?;
                 }
                 if session.nesting.procedures_depth == 0 {
                     session.tell_uncounted().await;

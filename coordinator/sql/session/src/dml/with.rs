@@ -104,10 +104,7 @@ async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> 
         let (plan, columns) = match part {
             Part::Write(write) => {
                 let columns = write.write.returning.as_ref().map_or_else(Vec::new, |it| it.query.columns.clone());
-                (
-                    PartPlan::Write(Box::new(Box::pin(write::plan_of(session, write, is_shown, Way::Shortest)).await?)),
-                    columns,
-                )
+                (PartPlan::Write(Box::new(write::plan_of(session, write, is_shown, Way::Shortest).await?)), columns)
             }
             Part::Query(bound) => {
                 let own = (**bound).clone();
@@ -161,7 +158,7 @@ pub async fn run(
             Ok(outcome) => {
                 prepared.renewal.keep(current);
                 start.keep_turn(&mut session.txn).await;
-                return Box::pin(write::run_deferred_checks(session, false)).await.map(|()| outcome);
+                return write::run_deferred_checks(session, false).await.map(|()| outcome);
             }
             Err(error) => error,
         };
@@ -192,7 +189,7 @@ async fn attempt(
     // Nobody else has the rows of the parts.
     session.protocol.direct_rows = None;
     let outcome = outcome?;
-    Box::pin(write::enforce_constraints(session, first_write)).await.map(|()| outcome)
+    write::enforce_constraints(session, first_write).await.map(|()| outcome)
 }
 
 /// Locks the tables. `None`: `prepared` is still good. `renewed` is the result for the last run.

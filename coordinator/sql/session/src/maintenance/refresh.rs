@@ -75,7 +75,7 @@ impl Session {
         is_job: bool,
     ) -> Result<()> {
         let refreshes = self.txn.variables.is_on(REFRESH_BEFORE_DROP);
-        let chunks = &Box::pin(continuous::droppable(self, table, chunks, is_job)).await?;
+        let chunks = &continuous::droppable(self, table, chunks, is_job).await?;
         let dropping =
             Dropping { table, chunks, refreshes, gives_up_lost: !is_job && self.nesting.procedures_depth == 0 };
         match Box::pin(dropping.run(self, commits)).await {

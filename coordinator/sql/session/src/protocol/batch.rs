@@ -147,6 +147,6 @@ impl Session {
         let outcomes = write::run_batch(self, &all, proposed.as_ref(), &mut plans).await;
         self.protocol.joined_plans = plans;
         let outcomes = outcomes?;
-        Box::pin(write::check_pending(self, false)).await.map(|()| outcomes)
+        write::check_pending(self, false).await.map(|()| outcomes)
     }
 }

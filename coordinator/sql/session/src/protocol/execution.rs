@@ -104,7 +104,7 @@ impl Session {
         }
         if !kinds::leaves_failed_block(&parsed.statement) && !self.writes.fired.lock().is_empty() {
             // Of such a load, which the session had no part in.
-            Box::pin(write::run_deferred_checks(self, false)).await?;
+            write::run_deferred_checks(self, false).await?;
         }
         self.protocol.direct_rows = None;
         self.txn.block.queried |= kinds::reads(&parsed.statement);

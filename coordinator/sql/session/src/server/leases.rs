@@ -9,7 +9,7 @@ use ddl::KeyValues;
 use futures::future::BoxFuture;
 use gateway::Cluster;
 use jobs::Scheduler;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use service::cancel::server_of;
 use service::scram::Verifier;
 use std::sync::Arc;
@@ -26,6 +26,7 @@ impl SqlServer {
     ///
     /// # Errors
     /// When this lease ends, too.
+    #[boxed]
     pub async fn attach(&self, cluster: Arc<Cluster>) -> Result<()> {
         cluster.compute_keys_with(KeyValues::default());
         cluster.adopt_time_zones().await?;
@@ -43,6 +44,7 @@ impl SqlServer {
     ///
     /// # Errors
     /// Those of the commit.
+    #[boxed]
     pub async fn begin_leadership(&self, cluster: &Arc<Cluster>) -> Result<()> {
         cluster.compute_keys_with(KeyValues::default());
         let mut changes = Vec::new();
@@ -82,6 +84,7 @@ impl SqlServer {
     ///
     /// # Errors
     /// `28P01` on a leader without `trust`, when the role would be left without any password; those of the commit.
+    #[boxed]
     pub async fn apply_configured_password(
         &self,
         cluster: &Arc<Cluster>,

@@ -88,7 +88,7 @@ impl Session {
     /// Checks the rows of a COPY that has ended, and runs its AFTER triggers.
     pub async fn check_copied(&mut self) -> Result<()> {
         self.check_staged().await?;
-        Box::pin(write::run_deferred_checks(self, false)).await?;
+        write::run_deferred_checks(self, false).await?;
         self.tell_uncounted().await;
         Ok(())
     }

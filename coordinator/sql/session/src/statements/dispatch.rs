@@ -125,7 +125,7 @@ pub async fn execute(
                 Box::pin(dml::run(session, &shape.parsed.statement, plan, renewal, values)).await
             }
         },
-        (statement, Some(Plan::With(plan))) => Box::pin(dml::run_with(session, statement, plan, &params)).await,
+        (statement, Some(Plan::With(plan))) => dml::run_with(session, statement, plan, &params).await,
         (Statement::Select(query), Some(Plan::Locking(plan))) => {
             Box::pin(locking::run(session, query, plan, &params)).await
         }
@@ -188,7 +188,7 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
         Statement::ConstraintsSet { names, deferred } => {
             let names =
                 names.as_ref().map(|names| names.iter().map(QualifiedName::schema_and_name).collect::<Vec<_>>());
-            Box::pin(write::set_constraints(session, names.as_deref(), *deferred)).await.and(done("SET CONSTRAINTS"))
+            write::set_constraints(session, names.as_deref(), *deferred).await.and(done("SET CONSTRAINTS"))
         }
         Statement::Backup(backup) => Box::pin(backup::run(session, backup)).await,
         Statement::Channel(channel) => notifications::run(txn, client, channel),
@@ -199,10 +199,10 @@ async fn execute_utility(session: &mut Session, statement: &Statement) -> Result
             let tables = ddl::maintained_tables(session, maintenance).await?;
             lock_table::for_maintenance(&mut session.txn, &tables, maintenance.skip_locked).await?;
             if maintenance.tag == "REINDEX" {
-                Box::pin(ddl::reindex(session, &tables)).await?;
+                ddl::reindex(session, &tables).await?;
             }
             if maintenance.is_full {
-                Box::pin(ddl::vacuum_full(session, &tables)).await?;
+                ddl::vacuum_full(session, &tables).await?;
             }
             done(maintenance.tag)
         }

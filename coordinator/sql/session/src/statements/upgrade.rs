@@ -28,7 +28,7 @@ pub async fn bind_former_definitions(server: &Arc<ServerState>, cluster: &Arc<Cl
             let mut session =
                 Session::open(server, Arc::default(), cluster, startup(&catalog, database, schema, registration.pid)?)?;
             session.enter();
-            let done = Box::pin(bind_schema(&mut session, schema, pass)).await;
+            let done = bind_schema(&mut session, schema, pass).await;
             Box::pin(session.finish(done)).await?;
         }
     }
@@ -46,7 +46,7 @@ pub async fn complete_upgrade(server: &Arc<ServerState>, txn: &TransactionState,
         let startup = startup(&catalog, &range.database, &range.schema, registration.pid)?;
         let mut session = Session::open(server, Arc::default(), &txn.cluster, startup)?;
         session.enter();
-        let done = Box::pin(ddl::add_multirange(&mut session, range.ty.oid)).await;
+        let done = ddl::add_multirange(&mut session, range.ty.oid).await;
         if let Err(error) = Box::pin(session.finish(done)).await {
             let name = format!("{}.{}.{}", range.database, range.schema, range.ty.name);
             client
@@ -59,7 +59,7 @@ pub async fn complete_upgrade(server: &Arc<ServerState>, txn: &TransactionState,
         let startup = startup(&catalog, &table.database, &table.schema, registration.pid)?;
         let mut session = Session::open(server, Arc::default(), &txn.cluster, startup)?;
         session.enter();
-        let done = Box::pin(ddl::former_keys::rebuild(&mut session, id)).await;
+        let done = ddl::former_keys::rebuild(&mut session, id).await;
         if let Err(error) = Box::pin(session.finish(done)).await {
             let name = format!("{}.{}.{}", table.database, table.schema, table.name);
             let text =
@@ -78,7 +78,7 @@ pub async fn complete_upgrade(server: &Arc<ServerState>, txn: &TransactionState,
         let startup = startup(&catalog, &view.database, "public", registration.pid)?;
         let mut session = Session::open(server, Arc::default(), &txn.cluster, startup)?;
         session.enter();
-        let done = Box::pin(finished::keep_joined_rows(&mut session, view.id)).await;
+        let done = finished::keep_joined_rows(&mut session, view.id).await;
         if let Err(error) = Box::pin(session.finish(done)).await {
             let name = format!("{}.{}.{}", view.database, view.schema, view.name);
             let text = format!("{name} follows its joined tables until its next refresh: {}", error.message);
@@ -110,7 +110,7 @@ pub async fn bind_backup(
             session.txn.variables.set_base("session_authorization", &user);
             session.enter();
             session.txn.handle().lock().await.look_at(backup);
-            let done = Box::pin(bind_schema(&mut session, schema, pass)).await;
+            let done = bind_schema(&mut session, schema, pass).await;
             backup = session.txn.catalog().await;
             Box::pin(session.fail_statement()).await;
             Box::pin(session.clean_up()).await;

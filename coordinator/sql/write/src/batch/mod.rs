@@ -22,7 +22,7 @@ use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use inputs::JoinedAction;
 use proto::footprint::bytes_of;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -52,6 +52,7 @@ impl ProposedRows {
     ///
     /// # Errors
     /// Of the session's settings. [`run_batch`] returns those of the rows.
+    #[boxed]
     pub async fn of(session: &mut Session, batch: &[Executions<'_>]) -> Result<Option<ProposedRows>> {
         let Action::Insert(_) = &batch[0].plan.action else { return Ok(None) };
         let schema = RowCoercion::new(batch[0].plan.table(), session.times()?).schema();
@@ -110,6 +111,7 @@ async fn compute_rows(
 ///
 /// # Errors
 /// The batch is to be rolled back.
+#[boxed]
 pub async fn run_batch(
     session: &mut Session,
     batch: &[Executions<'_>],

@@ -18,7 +18,7 @@ use futures::TryStreamExt;
 use gateway::KeyUse;
 use gateway::ingest::Addresses;
 use pgcatalog::privileges::may_see_values;
-use proto::{ColumnId, Error, Result, Shortcut, SqlState};
+use proto::{ColumnId, Error, Result, Shortcut, SqlState, boxed};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::PgType;
@@ -35,6 +35,7 @@ type Tables = (Arc<TableDef>, Arc<TableDef>);
 ///
 /// # Errors
 /// `23503`; of what ON DELETE and ON UPDATE do to the rows that refer.
+#[boxed]
 pub async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
     let isolated = !session.statement().reads_committed;
     let mut has_old_snapshot = isolated;

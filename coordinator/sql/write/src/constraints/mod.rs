@@ -13,16 +13,17 @@ use crate::triggers;
 use arrow::array::RecordBatch;
 use definitions::{Constraint, TableDef};
 use exclusions::Exclusion;
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 
 /// Looks for the keys that were written, and runs the triggers behind them, until nothing is left of either.
 ///
 /// # Errors
 /// `23503`; of the triggers.
+#[boxed]
 pub async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Result<()> {
     loop {
         if !session.state().pending_keys.lock().is_empty() {
-            Box::pin(foreign_keys::check_pending(session, at_commit)).await?;
+            foreign_keys::check_pending(session, at_commit).await?;
         }
         if !triggers::run_fired(session, enforce_keys).await? {
             return Ok(());
@@ -31,7 +32,7 @@ pub async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Resu
 }
 
 fn enforce_keys(session: &mut Session) -> Reply<'_, ()> {
-    Box::pin(foreign_keys::check_pending(session, false))
+    foreign_keys::check_pending(session, false)
 }
 
 /// The part of a statement's end that may lose a race against another transaction, so that the statement runs again. Its writes begin
@@ -39,12 +40,13 @@ fn enforce_keys(session: &mut Session) -> Reply<'_, ()> {
 ///
 /// # Errors
 /// As [`run_deferred_checks`] and [`check_staged`].
+#[boxed]
 pub async fn enforce_constraints(session: &mut Session, first: usize) -> Result<()> {
     enforce_keys(session).await?;
     check_staged(session, first).await?;
     let has_postponed_keys = session.state().fired.lock().has_postponed_keys();
     if has_postponed_keys {
-        Box::pin(run_deferred_checks(session, false)).await?;
+        run_deferred_checks(session, false).await?;
         Box::pin(check_staged(session, first)).await?;
     }
     Ok(())
@@ -54,6 +56,7 @@ pub async fn enforce_constraints(session: &mut Session, first: usize) -> Result<
 ///
 /// # Errors
 /// `23P01`; those of waiting for a lock and of computing the constraint's expressions.
+#[boxed]
 pub async fn check_staged(session: &mut Session, first: usize) -> Result<()> {
     let transaction = session.transaction();
     let unchecked = transaction.lock().await.unchecked_rows(first);
@@ -85,6 +88,7 @@ pub async fn check_staged(session: &mut Session, first: usize) -> Result<()> {
 ///
 /// # Errors
 /// As [`check_staged`], and `23505`.
+#[boxed]
 pub async fn check_deferred(session: &mut Session, at_commit: bool) -> Result<()> {
     let transaction = session.transaction();
     let deferred = transaction.lock().await.deferred_rows();
@@ -117,6 +121,7 @@ fn current_rows(table: &TableDef, writes: Vec<Option<RecordBatch>>) -> Option<Ve
 }
 
 /// As [`ddl::Context::validate`].
+#[boxed]
 pub async fn validate(session: &mut Session, table: &TableDef, constraint: Constraint<'_>) -> Result<()> {
     match constraint {
         Constraint::Exclusion(index) => exclusions::validate(session, table, index).await,

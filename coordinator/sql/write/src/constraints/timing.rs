@@ -4,12 +4,13 @@ use crate::constraints::foreign_keys::check_pending;
 use crate::context::Session;
 use crate::rules::pending_keys::Timing;
 use catalog::Tag;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use service::Notice;
 use std::collections::HashMap;
 
 /// # Errors
 /// `23503` for a key that is due now; `42704` for an unknown name, `42809` to defer what cannot be.
+#[boxed]
 pub async fn set_constraints(
     session: &mut Session,
     names: Option<&[(Option<String>, String)]>,

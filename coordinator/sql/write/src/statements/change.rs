@@ -20,7 +20,7 @@ use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::target::Narrowing;
 use planner::{PlanNode, Title};
-use proto::{ColumnId, Result};
+use proto::{ColumnId, Result, boxed};
 use std::sync::Arc;
 use tree::{Builder, Change, Column, Expr};
 
@@ -161,6 +161,7 @@ pub fn identity_columns(table: &TableDef) -> Vec<ColumnId> {
         .map_or_else(|| table.columns.iter().map(|column| column.id).collect(), |key| key.columns.clone())
 }
 
+#[boxed]
 pub async fn run(session: &mut Session, plan: &ChangePlan, params: &[ScalarValue], writer: &mut Writer) -> Result<()> {
     let (table, writing, context) = (&plan.target.table, plan.event.writing, session.times()?);
     let (constants, is_delete) = (plan.new.constants(table, params, &context)?, writing == Writing::Delete);

@@ -7,7 +7,7 @@ use crate::writer::Writer;
 use cluster::locks::Mode;
 use ddl::value_for;
 use definitions::{ColumnDef, TableDef};
-use proto::{ColumnId, Error, Result};
+use proto::{ColumnId, Error, Result, boxed};
 use std::sync::Arc;
 use tree::{Action, Change};
 
@@ -16,6 +16,7 @@ use tree::{Action, Change};
 ///
 /// # Errors
 /// As of an UPDATE.
+#[boxed]
 pub async fn fill_column(session: &mut Session, table: &TableDef, column: ColumnId) -> Result<()> {
     session.lock_for_rows(table, Mode::RowExclusive).await?;
     let table =

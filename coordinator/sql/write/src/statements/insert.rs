@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use gateway::ingest::ScatteredRows;
 use lowering::Evaluator;
 use planner::{PlanNode, Title};
-use proto::{Error, Result, Shortcut};
+use proto::{Error, Result, Shortcut, boxed};
 use service::RowStream;
 use std::sync::Arc;
 use tree::signatures::Place;
@@ -145,6 +145,7 @@ fn plain_row(rows: &Query) -> Option<Vec<Expr>> {
 }
 
 /// `constants` are the rows of a plan that has such. They are read before any trigger fires.
+#[boxed]
 pub async fn run(
     session: &mut Session,
     plan: &InsertPlan,

@@ -15,7 +15,7 @@ use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::{PlanNode, Title};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, boxed};
 use std::sync::Arc;
 use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, JoinKind, Merge, MergeAction, Test, Volatility};
 use types::PgType;
@@ -108,6 +108,7 @@ fn by_clause(merge: &Merge, ty: &PgType, value: impl Fn(usize) -> Expr) -> Expr 
 /// # Errors
 /// 21000 for a row of the target that is to be changed twice; of the query and of the nodes. The transaction is then to be
 /// rolled back.
+#[boxed]
 pub async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue], writer: &mut Writer) -> Result<()> {
     let table = &plan.target.table;
     plan.target.refuse_policies(session, "MERGE").await?;

@@ -10,7 +10,7 @@ use arrow::array::{RecordBatch, UInt32Array, new_null_array};
 use arrow::compute::take;
 use definitions::TableDef;
 use futures::{StreamExt, stream};
-use proto::Result;
+use proto::{Result, boxed};
 use std::sync::Arc;
 use tree::{Action, Builder, Insert};
 
@@ -21,6 +21,7 @@ use tree::{Action, Builder, Insert};
 ///
 /// # Errors
 /// As of an INSERT.
+#[boxed]
 pub async fn reinsert(session: &mut Session, former: &TableDef, rows: &RecordBatch, may_conflict: bool) -> Result<u64> {
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(former.id).ok_or_else(|| gateway::redefined(&former.name))?;

@@ -4,7 +4,7 @@ use crate::context::{Circumstances, Session};
 use datafusion::scalar::ScalarValue;
 use definitions::{KeyDef, TableDef};
 use gateway::{RowName, RowTurn};
-use proto::{ColumnId, Result, Shortcut, TableId};
+use proto::{ColumnId, Result, Shortcut, TableId, boxed};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tree::{Body, Column, Comparison, Constant, Expr, ExprKind, Insert, Query};
 
@@ -77,6 +77,7 @@ impl RowKey {
     ///
     /// # Errors
     /// As a new snapshot.
+    #[boxed]
     pub async fn turn(&self, session: &mut Session, params: &[ScalarValue]) -> Result<Option<RowTurn>> {
         let Circumstances { reads_committed, is_part, .. } = session.statement();
         if !session.shortcuts().takes(Shortcut::RowQueues, reads_committed && !is_part) {

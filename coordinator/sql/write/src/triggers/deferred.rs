@@ -6,7 +6,7 @@
 use super::function::{Records, RowFunction};
 use crate::context::Session;
 use datafusion::logical_expr::ColumnarValue;
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId, boxed};
 use std::sync::Arc;
 
 const BYTES_MAX: usize = 256 << 20;
@@ -76,6 +76,7 @@ async fn follow_rollbacks(session: &mut Session) {
 }
 
 /// Whether a call waits for a row of the table, or of one of its partitions.
+#[boxed]
 pub async fn has_deferred_triggers(session: &mut Session, table: TableId) -> bool {
     if session.state().deferred_triggers.log.is_empty() {
         return false;
@@ -91,6 +92,7 @@ pub async fn has_deferred_triggers(session: &mut Session, table: TableId) -> boo
 ///
 /// # Errors
 /// Those of the functions.
+#[boxed]
 pub async fn run_deferred_triggers(session: &mut Session, at_commit: bool) -> Result<()> {
     if session.state().deferred_triggers.log.is_empty() {
         return Ok(());

@@ -29,7 +29,7 @@ use arrow::compute::take;
 use catalog::FunctionDef;
 use definitions::{ColumnSource, TableDef};
 use function::{RowFunction, as_rows};
-use proto::{Error, Result, Shortcut, TableId};
+use proto::{Error, Result, Shortcut, TableId, boxed};
 use std::sync::Arc;
 
 /// How the names of the triggers of PostgreSQL's foreign keys begin.
@@ -231,6 +231,7 @@ fn without_generated(table: &TableDef, rows: &RecordBatch) -> Result<RecordBatch
 ///
 /// # Errors
 /// Of the functions.
+#[boxed]
 pub async fn fire_truncate(session: &mut Session, tables: &[TableId], after: bool) -> Result<()> {
     let catalog = session.catalog().await;
     for id in tables {

@@ -34,7 +34,7 @@ use futures::stream::BoxStream;
 use lowering::Surroundings;
 use optimizer::cost::StatisticsCache;
 use planning::{Work, state};
-use proto::{Clock, MemoryQuota, Result, Shortcut};
+use proto::{Clock, MemoryQuota, Result, Shortcut, boxed};
 use resources::cooperative::Scheduling;
 use resources::queue::{Meter, Queue};
 use resources::quota::Quotas;
@@ -133,6 +133,7 @@ impl Engine {
     ///
     /// # Errors
     /// Of planning. Errors of execution come out of the stream.
+    #[boxed]
     pub async fn run(
         &self,
         prepared: &Prepared,
@@ -143,6 +144,7 @@ impl Engine {
     }
 
     /// As [`Engine::run`], and with the same errors, for a reader that takes texts in this form.
+    #[boxed]
     pub async fn run_for(
         &self,
         prepared: &Prepared,
@@ -186,6 +188,7 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::run`]; with `analyze` also the errors of execution.
+    #[boxed]
     pub async fn explain(
         &self,
         prepared: &Prepared,
@@ -228,6 +231,7 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::run`].
+    #[boxed]
     pub async fn maintain(
         &self,
         aggregate: &ContinuousDef,

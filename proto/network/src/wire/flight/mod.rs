@@ -40,11 +40,13 @@ use base64::{Engine, alphabet};
 use bytes::Bytes;
 use commands::{command, command_or_sql, ingest, ingest_by_path, query};
 use connection::CallOrigin;
+use futures::future::BoxFuture;
 use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
 use memory::Charged;
 use options::{OptionError, SetSessionOptionsRequest, SetSessionOptionsResult};
 use prost::Message;
+use proto::boxed;
 use proto::flight::{BatchStream, Caller, Credentials, FlightEnd, FlightServer, Part, PreparedQuery, Query};
 use proto::{Error, SqlState};
 use rows::data;
@@ -76,10 +78,11 @@ type Messages = Peekable<Streaming<FlightData>>;
 ///
 /// # Errors
 /// None that a client could cause.
+#[boxed]
 pub async fn serve_flight(
     server: Arc<dyn FlightServer>,
     connections: mpsc::Receiver<FlightConnection>,
-    shutdown: impl Future<Output = ()> + Send,
+    shutdown: BoxFuture<'static, ()>,
 ) -> io::Result<()> {
     let adapter = Adapter { server: Arc::clone(&server) };
     let service = FlightServiceServer::new(adapter).max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);

@@ -9,7 +9,9 @@ use arrow_flight::{
     Action, ActionType, Criteria, Empty, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest, HandshakeResponse,
     PollInfo, PutResult, SchemaResult, Ticket,
 };
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
+use proto::boxed;
 use proto::flight::TicketServer;
 use std::io;
 use std::sync::Arc;
@@ -27,11 +29,12 @@ const CONNECTIONS_MAX: usize = 256;
 ///
 /// # Errors
 /// None that a client could cause.
+#[boxed]
 pub async fn serve_tickets(
     server: Arc<dyn TicketServer>,
     listener: TcpListener,
     encryption: Encryption,
-    shutdown: impl Future<Output = ()> + Send,
+    shutdown: BoxFuture<'static, ()>,
 ) -> io::Result<()> {
     let service = FlightServiceServer::new(Tickets { server }).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let seats = Arc::new(Semaphore::new(CONNECTIONS_MAX));

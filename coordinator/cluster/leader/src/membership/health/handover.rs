@@ -6,7 +6,7 @@
 use crate::membership::Coordinator;
 use cluster::runtime::{sleep, timeout};
 use consensus::{ELECTION_TICKS, Standing};
-use proto::{Error, SqlState};
+use proto::{Error, SqlState, boxed};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ impl Coordinator {
 
     /// Gives the transactions that are open on any server so long to end, and then waits until another member leads. Does
     /// nothing unless this coordinator leads and another could.
+    #[boxed]
     pub async fn hand_over_within(&self, patience: Duration) {
         let Some(sequencer) = self.health.sequencer().filter(|_| !self.successors().is_empty()) else { return };
         sequencer.is_handing_over.store(true, Ordering::Relaxed);

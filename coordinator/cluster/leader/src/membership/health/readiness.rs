@@ -10,7 +10,7 @@ use cluster::clocks::Verdict;
 use cluster::errors::refused;
 use cluster::runtime::sleep;
 use proto::health::{Backlog, MemberHealth, StopTarget};
-use proto::{NodeName, Result};
+use proto::{NodeName, Result, boxed};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -78,6 +78,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// 55000 with the reason why not; 42704 for an unknown node.
+    #[boxed]
     pub async fn check_stop(&self, target: StopTarget) -> Result<()> {
         let sequencer = self.health.sequencer().ok_or_else(|| refused("no leader is serving at the moment"))?;
         let catalog = sequencer.catalog();

@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use proto::health::MemberHealth;
 use proto::peer::ClockReading;
-use proto::{Error, PeerIdentity, Result, SqlState};
+use proto::{Error, PeerIdentity, Result, SqlState, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -73,6 +73,7 @@ impl ServerIdentity {
     ///
     /// # Errors
     /// The cluster's refusal, or why no leader has answered.
+    #[boxed]
     pub async fn join(&mut self, request: JoinRequest<'_>, connector: &dyn PeerConnector) -> Result<()> {
         let JoinRequest { seeds, address, has_data, .. } = request;
         if !self.stored.has_joined {
@@ -122,6 +123,7 @@ impl ServerIdentity {
 
 impl Coordinator {
     /// Keeps this server in touch with the leader, and returns when it has been removed. A separate coordinator never is.
+    #[boxed]
     pub async fn announce_until_removed(&self, connector: &dyn PeerConnector) {
         let Some(server) = &self.server else { return std::future::pending().await };
         let (caller, me) = (Caller::new(connector), self.driver.member());

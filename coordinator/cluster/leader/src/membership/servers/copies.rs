@@ -9,13 +9,14 @@ use cluster::errors::refused;
 use futures::StreamExt;
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
-use proto::{PeerIdentity, Result};
+use proto::{PeerIdentity, Result, boxed};
 
 impl ServerIdentity {
     /// To be called before this server listens.
     ///
     /// # Errors
     /// 55000 if the same server is running already.
+    #[boxed]
     pub async fn check_not_running(&self, connector: &dyn PeerConnector) -> Result<()> {
         let Some(listing) = &self.stored.listing else { return Ok(()) };
         let (protocol, member, incarnation) = (proto::version::protocol(), self.stored.member, self.stored.incarnation);

@@ -12,7 +12,7 @@ use cluster::runtime::sleep;
 use consensus::Standing;
 use futures::future::{join, join_all};
 use proto::failpoint::Bug;
-use proto::{NodeName, Result};
+use proto::{NodeName, Result, boxed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,7 @@ impl Coordinator {
     ///
     /// # Errors
     /// While there are too few data nodes for that; the log's.
+    #[boxed]
     pub async fn prepare_servers(&self, sequencer: &Arc<Sequencer>) -> Result<()> {
         let Some(server) = &self.server else { return Ok(()) };
         let catalog = sequencer.catalog();
@@ -73,6 +74,7 @@ impl Coordinator {
     }
 
     /// Until the leadership is `over`. Does nothing in a separate coordinator.
+    #[boxed]
     pub async fn keep_servers(self: Arc<Self>, sequencer: Arc<Sequencer>, over: CancellationToken) {
         let Some(server) = &self.server else { return };
         let began = self.clock.elapsed();

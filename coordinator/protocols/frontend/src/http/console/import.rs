@@ -10,7 +10,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use futures::future::BoxFuture;
-use proto::{Error, Result};
+use proto::{Error, Result, boxed};
 use serde_json::json;
 use service::{Outcome, OutputColumn};
 use types::{PgType, TimeContext};
@@ -65,6 +65,7 @@ pub async fn import(
 
 impl UploadSession<'_> {
     /// Runs statements whose parameters are texts. Returns the number of rows in the last one's command tag.
+    #[boxed]
     pub async fn run(&mut self, sql: &str, parameters: Vec<String>, reader: TextReader<'_>) -> Result<u64> {
         let parameters = parameters.into_iter().map(ScalarValue::from).collect::<Vec<_>>();
         let work = async {
@@ -79,6 +80,7 @@ impl UploadSession<'_> {
     }
 
     /// Runs a `COPY … FROM STDIN`.
+    #[boxed]
     pub async fn copy(&mut self, sql: &str, text: Bytes) -> Result<u64> {
         let (mut watch, sql_session) = (self.0.worker.watch(&self.0.gone), self.0.worker.sql_session());
         let work = async {

@@ -19,7 +19,7 @@ use datafusion::scalar::ScalarValue;
 use promql::{Answer, InstantSample, LOOKBACK_MS, Matcher, NAME, When};
 use proto::budget::{READS, WRITES};
 use proto::metrics::METRICS;
-use proto::{Clock, Error, Result, SqlState};
+use proto::{Clock, Error, Result, SqlState, boxed};
 use service::cancel::canceled;
 use service::{Author, Cancels, KnownPoints, OutputColumn, Points, SqlSession, Startup};
 use std::ops::RangeInclusive;
@@ -97,12 +97,14 @@ impl OwnSession {
     ///
     /// # Errors
     /// Here and below: those of the statement, and `57014` if it takes too long.
+    #[boxed]
     pub async fn run(&mut self, sql: &str) -> Result<()> {
         let done = timeout(WRITE_TIME_MAX, self.client.run(sql, Vec::new())).await;
         self.end(done).await
     }
 
     /// Runs a statement of our own, each of whose parameters is a `text[]`.
+    #[boxed]
     pub async fn run_with(&mut self, sql: &str, arrays: Vec<TextRow>) -> Result<Vec<TextRow>> {
         let list = |texts: TextRow| {
             SingleRowListArrayBuilder::new(Arc::new(StringArray::from(texts)) as ArrayRef).build_list_scalar()
@@ -113,6 +115,7 @@ impl OwnSession {
     }
 
     /// The names of the columns and up to `rows_max` rows of a user's query, whose `$1` is a `timestamptz`.
+    #[boxed]
     pub async fn query(&mut self, sql: &str, time_ms: i64, rows_max: usize) -> Result<(Vec<String>, Vec<TextRow>)> {
         let time = ScalarValue::from(time_ms.saturating_mul(1000)).cast_to(&PgType::Timestamptz.arrow());
         let (types, parameters) = ([PgType::Timestamptz.oid()], vec![time.map_err(functions::error::to_error)?]);
@@ -123,6 +126,7 @@ impl OwnSession {
     }
 
     /// An instant query of PromQL.
+    #[boxed]
     pub async fn evaluate(&mut self, text: &str, time_ms: i64) -> Result<Answer> {
         drop(self.client.memory.take());
         let work = source::evaluate(&mut self.client, text, When::Instant(time_ms), LOOKBACK_MS);
@@ -131,6 +135,7 @@ impl OwnSession {
     }
 
     /// Whether a series that matches has a sample within these times.
+    #[boxed]
     pub async fn has_series(&mut self, matchers: &[Matcher], times_ms: RangeInclusive<i64>) -> Result<bool> {
         let selectors = [matchers.to_vec()];
         let done = timeout(QUERY_TIME_MAX, source::label_values(&mut self.client, NAME, &selectors, times_ms)).await;
@@ -139,12 +144,14 @@ impl OwnSession {
 
     /// Defines the table of samples, and leaves out the series that exceed the role's limit. That takes transactions of its own, so
     /// the samples are meant for another session of the role. No two may have the same labels.
+    #[boxed]
     pub async fn admit(&mut self, samples: &[InstantSample], time_ms: i64) -> Result<AdmittedSamples> {
         let done = timeout(WRITE_TIME_MAX, self.admitted(samples, time_ms.saturating_mul(1000))).await;
         self.end(done).await
     }
 
     /// Adds the samples to the open transaction.
+    #[boxed]
     pub async fn write(&mut self, samples: &AdmittedSamples) -> Result<()> {
         let (mut watch, sql_session) = (self.client.worker.watch(&self.client.gone), self.client.worker.sql_session());
         let work =

@@ -4,8 +4,8 @@
 use super::description;
 use crate::http::client::Client;
 use promql::{Answer, Labels, Matcher, When};
-use proto::Result;
 use proto::footprint::bytes_of;
+use proto::{Result, boxed};
 use samples::{Listing, Part, Request, answer_of, read_parts};
 use std::ops::RangeInclusive;
 
@@ -15,6 +15,7 @@ const PART_BYTES: usize = 2 * size_of::<Part>();
 /// So many are sorted within a millisecond, for which the thread's other tasks need not move.
 const QUICK_ITEMS_MAX: usize = 4096;
 
+#[boxed]
 pub async fn evaluate(client: &mut Client, text: &str, when: When, lookback_ms: i64) -> Result<Answer> {
     answer_of(parts(client, Request::Evaluate { query: text.to_owned(), when, lookback_ms }).await?)
 }

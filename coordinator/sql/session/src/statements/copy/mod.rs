@@ -61,7 +61,7 @@ pub async fn run(session: &mut Session, statement: &CopyStmt) -> Result<Outcome>
     let Some(file) = file else { return Ok(begun) };
     let outcome = file.finish(begun).await?;
     if *is_from {
-        Box::pin(write::run_deferred_checks(session, false)).await?;
+        write::run_deferred_checks(session, false).await?;
     }
     Ok(outcome)
 }

@@ -91,7 +91,7 @@ impl Run {
         let repair = step.repairs.iter().find(|repair| repair.partials == table);
         if let Some(repair) = repair {
             let history = history_in(rows, &repair.copied, &repair.closed)?;
-            return Box::pin(write::reinsert(session, former, &history, false)).await.map(drop);
+            return write::reinsert(session, former, &history, false).await.map(drop);
         }
         if table != self.plan.table.id {
             return Err(unasked());
@@ -100,7 +100,7 @@ impl Run {
         if !self.publishes {
             transaction.lock().await.begin_rewrite(table);
         }
-        let stored_count = Box::pin(write::reinsert(session, former, rows, self.may_conflict)).await?;
+        let stored_count = write::reinsert(session, former, rows, self.may_conflict).await?;
         transaction.lock().await.end_rewrite().await?;
         self.rows_count += stored_count;
         self.conflicts_count += rows.num_rows() as u64 - stored_count;
@@ -108,7 +108,7 @@ impl Run {
     }
 
     pub async fn finish(self, session: &mut Session) -> Result<Report> {
-        Box::pin(write::run_deferred_checks(session, false)).await?;
+        write::run_deferred_checks(session, false).await?;
         Box::pin(self.refresh(session)).await?;
         let catalog = session.txn.catalog().await;
         let (mut changes, mut notes) = (self.plan.closed_gaps(&catalog), self.notes(&catalog));

@@ -288,7 +288,7 @@ impl Upsert<'_> {
                 writer.write(Some(&mut *session), vec![rows]).await?;
             }
             writer.finish().await?;
-            Box::pin(check_pending(&mut *session, false)).await
+            check_pending(&mut *session, false).await
         };
         let written = written.await;
         session.state().pending_keys.lock().forget_statement();

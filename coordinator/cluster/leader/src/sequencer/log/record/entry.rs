@@ -84,7 +84,7 @@ fn take_record(entry: &mut &[u8]) -> Decoded<Record> {
             let count = entry.try_get_u32_le()?;
             Ok(Record::Finished { txns: (0..count).map(|_| take_txn(entry)).collect::<Decoded<_>>()? })
         }
-        JSON => Ok(serde_json::from_str(take_text(entry)?)?),
+        JSON => Ok(serde_json::from_slice(take_text(entry)?.as_bytes())?),
         kind => Err(format!("unknown kind {kind}").into()),
     }
 }
