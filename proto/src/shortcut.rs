@@ -4,6 +4,8 @@
 //! Whatever is needed for a right answer or for row security is not a shortcut.
 
 use crate::{Error, Result, SqlState};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
 use std::str::FromStr;
 
 macro_rules! shortcuts {
@@ -49,6 +51,8 @@ shortcuts! {
     SmallQueries = "small_queries",
     /// Data nodes keep decoded fragments and compiled writes by key.
     NodeCache = "node_cache",
+    /// A data node runs a simple, cached fragment over few rows without operators.
+    Pipelines = "pipelines",
     /// Routines keep their bound expressions and prepared statements.
     RoutineCache = "routine_cache",
     /// A subquery that runs for each row keeps its plan, the rows of small tables, and its results for equal values.
@@ -161,17 +165,15 @@ shortcuts! {
     KeyedCommits = "keyed_commits",
     /// A transaction that wrote to one node commits without a vote.
     OnePhaseCommits = "one_phase_commits",
-
-    // A shortcut's position is its bit on the wire, so new ones go here.
-    /// A data node runs a simple, cached fragment over few rows without operators.
-    Pipelines = "pipelines",
     /// A restore of a whole cluster sends the backup's segments to the data nodes, instead of loading their rows.
     RestoredSegments = "restored_segments",
 }
 
-const _: () = assert!(Shortcut::ALL.len() <= u64::BITS as usize);
-
 impl Shortcut {
+    fn named(name: &str) -> Option<Shortcut> {
+        Shortcut::ALL.iter().copied().find(|shortcut| shortcut.name().eq_ignore_ascii_case(name))
+    }
+
     /// The shortcuts that rely on this one, and so are disabled with it.
     fn dependents(self) -> &'static [Shortcut] {
         match self {
@@ -186,18 +188,36 @@ impl Shortcut {
 }
 
 /// The shortcuts that a statement may take. The default allows all.
+///
+/// Other processes are told the names of the disabled ones, so releases need not agree on the list or on its order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Shortcuts {
-    /// One bit for each of [`Shortcut::ALL`]. Another release may number them differently, which cannot change a bare scan's rows.
-    pub disabled: u64,
+    /// One bit for each of [`Shortcut::ALL`].
+    disabled: [u64; WORDS],
 }
 
-impl Shortcuts {
-    pub const NONE: Shortcuts = Shortcuts { disabled: u64::MAX };
+const WORDS: usize = Shortcut::ALL.len().div_ceil(64);
 
-    pub fn without(self, shortcut: Shortcut) -> Shortcuts {
-        let fewer = Shortcuts { disabled: self.disabled | (1 << shortcut as u32) };
-        shortcut.dependents().iter().copied().fold(fewer, Shortcuts::without)
+impl Shortcuts {
+    pub const NONE: Shortcuts = Shortcuts { disabled: [u64::MAX; WORDS] };
+
+    /// Reads what `to_string` has written in another process. A name that this release lacks needs no disabling.
+    pub fn from_peer(disabled: &str) -> Shortcuts {
+        match disabled {
+            "" => Shortcuts::default(),
+            "all" => Shortcuts::NONE,
+            names => names.split(',').filter_map(Shortcut::named).fold(Shortcuts::default(), Shortcuts::without),
+        }
+    }
+
+    pub fn without(mut self, shortcut: Shortcut) -> Shortcuts {
+        self.disabled[shortcut as usize / 64] |= 1 << (shortcut as usize % 64);
+        shortcut.dependents().iter().copied().fold(self, Shortcuts::without)
+    }
+
+    /// Those that both allow.
+    pub fn intersection(self, other: Shortcuts) -> Shortcuts {
+        Shortcuts { disabled: std::array::from_fn(|at| self.disabled[at] | other.disabled[at]) }
     }
 
     /// Unless `nodes_compute`, data nodes only scan and store rows.
@@ -209,7 +229,7 @@ impl Shortcuts {
     }
 
     pub fn allows(self, shortcut: Shortcut) -> bool {
-        self.disabled & (1 << shortcut as u32) == 0
+        self.disabled[shortcut as usize / 64] & (1 << (shortcut as usize % 64)) == 0
     }
 
     /// Whether it is allowed and `applies`.
@@ -247,16 +267,54 @@ impl FromStr for Shortcuts {
 
     fn from_str(disabled: &str) -> Result<Shortcuts> {
         let mut names = disabled.split(',').map(str::trim).filter(|name| !name.is_empty());
-        names.try_fold(Shortcuts::default(), |allowed, name| {
-            match Shortcut::ALL.iter().find(|shortcut| shortcut.name().eq_ignore_ascii_case(name)) {
-                Some(shortcut) => Ok(allowed.without(*shortcut)),
-                None if name.eq_ignore_ascii_case("all") => Ok(Shortcuts::NONE),
-                None => {
-                    let known = Shortcut::ALL.iter().map(|shortcut| shortcut.name()).collect::<Vec<_>>().join(", ");
-                    Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unrecognized shortcut \"{name}\""))
-                        .hint(format!("Available values: all, {known}.")))
-                }
+        names.try_fold(Shortcuts::default(), |allowed, name| match Shortcut::named(name) {
+            Some(shortcut) => Ok(allowed.without(shortcut)),
+            None if name.eq_ignore_ascii_case("all") => Ok(Shortcuts::NONE),
+            None => {
+                let known = Shortcut::ALL.iter().map(|shortcut| shortcut.name()).collect::<Vec<_>>().join(", ");
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unrecognized shortcut \"{name}\""))
+                    .hint(format!("Available values: all, {known}.")))
             }
         })
+    }
+}
+
+/// Writes the names of the disabled shortcuts, as the setting takes them.
+impl fmt::Display for Shortcuts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Every write and fragment carries this text, and it is nearly always empty.
+        if *self == Shortcuts::default() {
+            return Ok(());
+        } else if *self == Shortcuts::NONE {
+            return f.write_str("all");
+        }
+        let disabled = Shortcut::ALL.iter().filter(|shortcut| !self.allows(**shortcut));
+        f.write_str(&disabled.map(|shortcut| shortcut.name()).collect::<Vec<_>>().join(","))
+    }
+}
+
+impl Serialize for Shortcuts {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.to_string())
+    }
+}
+
+impl<'de> Deserialize<'de> for Shortcuts {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Shortcuts, D::Error> {
+        String::deserialize(deserializer).map(|disabled| Shortcuts::from_peer(&disabled))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_disables_the_same_shortcuts_and_passes_over_those_that_it_lacks() {
+        let singles = Shortcut::ALL.iter().map(|shortcut| Shortcuts::default().without(*shortcut));
+        for shortcuts in singles.chain([Shortcuts::default(), Shortcuts::NONE]) {
+            assert_eq!(Shortcuts::from_peer(&shortcuts.to_string()), shortcuts);
+        }
+        assert_eq!(Shortcuts::from_peer("of_the_future,plan_cache").to_string(), "plan_cache");
     }
 }

@@ -36,7 +36,7 @@ pub(super) const COLLATION: Effect = Plans(|settings, value, _| {
 });
 
 pub(super) const SHORTCUTS: Effect = Plans(|settings, value, _| {
-    settings.shortcuts.disabled |= value.parse::<Shortcuts>().unwrap_or_default().disabled;
+    settings.shortcuts = settings.shortcuts.intersection(value.parse::<Shortcuts>().unwrap_or_default());
 });
 
 pub(super) const UNNEST: Effect = Plans(|settings, value, _| {

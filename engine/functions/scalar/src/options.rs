@@ -1,7 +1,7 @@
 //! What a function knows of its statement. It travels in DataFusion's configuration.
 
 use datafusion::common::{Result, extensions_options};
-use datafusion::config::{ConfigExtension, ConfigOptions};
+use datafusion::config::{ConfigExtension, ConfigField, ConfigOptions, Visit};
 use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::prelude::SessionConfig;
@@ -18,8 +18,8 @@ extensions_options! {
         pub time_zone: String, default = "UTC".to_owned()
         /// The transaction's `now()`, microseconds since 1970-01-01 UTC (an i64, bit for bit).
         pub now_us: u64, default = 0
-        /// As `Shortcuts::disabled`.
-        pub disabled_shortcuts: u64, default = 0
+        /// The shortcuts that the statement may take.
+        pub shortcuts: ShortcutsOption, default = ShortcutsOption::default()
         /// `DateStyle` and `IntervalStyle`, as `types::Styles` encodes them.
         pub styles: u64, default = 0
         /// The threshold of `%` between texts.
@@ -28,6 +28,21 @@ extensions_options! {
         pub word_similarity: f64, default = SIMILARITY_THRESHOLDS[1]
         /// That of `<<%`.
         pub strict_word_similarity: f64, default = SIMILARITY_THRESHOLDS[2]
+    }
+}
+
+/// [`Shortcuts`] as a field of DataFusion's configuration.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ShortcutsOption(pub Shortcuts);
+
+impl ConfigField for ShortcutsOption {
+    fn visit<V: Visit>(&self, visitor: &mut V, key: &str, description: &'static str) {
+        visitor.some(key, self.0, description);
+    }
+
+    fn set(&mut self, _key: &str, value: &str) -> Result<()> {
+        self.0 = Shortcuts::from_peer(value);
+        Ok(())
     }
 }
 
@@ -106,7 +121,7 @@ pub fn config(settings: &Settings) -> SessionConfig {
     if let Some(ours) = options.extensions.get_mut::<SqlOptions>() {
         ours.now_us = settings.now_us.cast_unsigned();
         ours.time_zone.clone_from(&settings.time_zone);
-        ours.disabled_shortcuts = settings.shortcuts.disabled;
+        ours.shortcuts.0 = settings.shortcuts;
         [ours.similarity, ours.word_similarity, ours.strict_word_similarity] = settings.similarity_thresholds;
         ours.styles = u64::from(settings.styles.code());
     }
@@ -119,7 +134,7 @@ pub fn config(settings: &Settings) -> SessionConfig {
 
 /// The shortcuts that the statement may take.
 pub fn shortcuts(config: &ConfigOptions) -> Shortcuts {
-    Shortcuts { disabled: config.extensions.get::<SqlOptions>().map_or(0, |options| options.disabled_shortcuts) }
+    config.extensions.get::<SqlOptions>().map(|options| options.shortcuts.0).unwrap_or_default()
 }
 
 /// As [`Settings::similarity_thresholds`].

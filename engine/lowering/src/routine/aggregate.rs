@@ -105,12 +105,12 @@ impl AggregateUDFImpl for UserAggregate {
 
 impl Shared {
     fn new_folder(&self) -> Result<Folder> {
-        let Accumulation { time_zone, styles, disabled_shortcuts, .. } = &self.definition;
+        let Accumulation { time_zone, styles, shortcuts, .. } = &self.definition;
         let mut config = base_config();
         let options = config.options_mut();
         options.execution.time_zone = time_zone.parse().ok();
         if let Some(ours) = options.extensions.get_mut::<SqlOptions>() {
-            (ours.time_zone, ours.styles, ours.disabled_shortcuts) = (time_zone.clone(), *styles, *disabled_shortcuts);
+            (ours.time_zone, ours.styles, ours.shortcuts.0) = (time_zone.clone(), *styles, *shortcuts);
         }
         Folder::new(&self.compiled, Surroundings(Arc::clone(config.options())))
     }

@@ -119,7 +119,7 @@ pub struct Accumulation {
     pub stage: Stage,
     pub time_zone: String,
     pub styles: u64,
-    pub disabled_shortcuts: u64,
+    pub shortcuts: proto::Shortcuts,
 }
 
 /// A wrapped state is a row with the state as its one field. It is NULL if no row has counted.

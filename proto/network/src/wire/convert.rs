@@ -164,14 +164,14 @@ pub(super) fn round_from(round: v1::Round) -> Result<Round> {
 pub(super) fn write_to(write: ChunkWrite) -> v1::ChunkWrite {
     let layout = layout_to(write.layout);
     let kind = KINDS.iter().position(|kind| *kind == write.kind).expect("all kinds are listed") as u32;
-    let disabled_shortcuts = write.shortcuts.disabled;
+    let disabled_shortcuts = write.shortcuts.to_string();
     v1::ChunkWrite { chunk: write.chunk.0, layout: Some(layout), body: write.body, kind, disabled_shortcuts }
 }
 
 pub(super) fn write_from(write: v1::ChunkWrite) -> Result<ChunkWrite> {
     let layout = layout_from(write.layout)?;
     let kind = *KINDS.get(write.kind as usize).ok_or_else(|| missing("a known kind of write"))?;
-    let shortcuts = proto::Shortcuts { disabled: write.disabled_shortcuts };
+    let shortcuts = proto::Shortcuts::from_peer(&write.disabled_shortcuts);
     Ok(ChunkWrite { chunk: ReplicaId(write.chunk), layout, kind, body: write.body, shortcuts })
 }
 
@@ -278,7 +278,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         takes_dictionaries: fragment.takes_dictionaries,
         node_number: fragment.node_number,
-        disabled_shortcuts: fragment.shortcuts.disabled,
+        disabled_shortcuts: fragment.shortcuts.to_string(),
         similarity_thresholds: Some(fragment.similarity_thresholds)
             .filter(|own| *own != SIMILARITY_THRESHOLDS)
             .map_or_else(Vec::new, Vec::from),
@@ -361,7 +361,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             publishes: fragment.publishes,
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
-        shortcuts: proto::Shortcuts { disabled: fragment.disabled_shortcuts },
+        shortcuts: proto::Shortcuts::from_peer(&fragment.disabled_shortcuts),
         similarity_thresholds: fragment.similarity_thresholds.try_into().unwrap_or(SIMILARITY_THRESHOLDS),
         is_brief: false,
         takes_dictionaries: fragment.takes_dictionaries,

@@ -53,7 +53,7 @@ pub(super) fn accumulation(
         args.push(distinct_order(call, &row.ty, Some));
         Kind::DistinctValues.function()
     } else if may_accumulate && !fold.steps_need_session && !fold.appends {
-        let SqlOptions { time_zone, styles, disabled_shortcuts, .. } =
+        let SqlOptions { time_zone, styles, shortcuts, .. } =
             context.config.extensions.get::<SqlOptions>().cloned().unwrap_or_default();
         let fold = Arc::clone(fold);
         UserAggregate::function(derived::Accumulation {
@@ -61,7 +61,7 @@ pub(super) fn accumulation(
             stage: Stage::Whole,
             time_zone,
             styles,
-            disabled_shortcuts,
+            shortcuts: shortcuts.0,
         })
     } else {
         Kind::ArrayAgg.function()

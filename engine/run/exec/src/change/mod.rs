@@ -21,7 +21,7 @@ pub use request::{KeyedRun, RunOptions};
 pub use resolve::Resolver;
 
 use definitions::ColumnDef;
-use proto::{CommitSeq, Scalar, SubTxn};
+use proto::{CommitSeq, Scalar, Shortcuts, SubTxn};
 use serde::{Deserialize, Serialize};
 use tree::{Column, Expr};
 
@@ -59,7 +59,7 @@ struct Request<'a> {
     time_zones: u64,
     styles: u32,
     now_us: i64,
-    disabled_shortcuts: u64,
+    shortcuts: Shortcuts,
     wants_identity: bool,
     wants_deleted: bool,
 }

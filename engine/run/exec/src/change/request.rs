@@ -91,7 +91,7 @@ impl KeyedRun<'_> {
             time_zones: TimeZone::digest(),
             styles: settings.styles.code(),
             now_us: settings.now_us,
-            disabled_shortcuts: settings.shortcuts.disabled,
+            shortcuts: settings.shortcuts,
             wants_identity: options.wants_identity,
             wants_deleted: options.wants_deleted,
         };

@@ -16,7 +16,7 @@ use proto::footprint::bytes_of;
 use proto::ipc::encode_body;
 use proto::{
     ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Resolved, Scalar, Shortcut,
-    Shortcuts, TxnId, WriteKind, in_place,
+    TxnId, WriteKind, in_place,
 };
 use std::cell::LazyCell;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Resolver {
         let request = postcard::from_bytes::<Request<'_>>(&change.body).ok()?;
         (request.time_zones == TimeZone::digest()).then_some(())?;
         let (time_zone, styles) = (request.time_zone.to_owned(), Styles::from_code(request.styles));
-        let shortcuts = Shortcuts { disabled: request.disabled_shortcuts };
+        let shortcuts = request.shortcuts;
         let settings = Settings { time_zone, styles, shortcuts, now_us: request.now_us, ..Settings::default() };
         let compiled = self.compiled(&request, &settings)?;
         let (program, width) = (&compiled.program, compiled.program.columns.len());
