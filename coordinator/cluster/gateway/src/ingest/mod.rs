@@ -24,5 +24,6 @@ pub use check::{check, check_nulls};
 pub use computed_keys::ComputedKeys;
 pub use partitions::{Router, reordered};
 pub use removal::{Addresses, Met, RowSet};
-pub(crate) use route::{missing_chunks, route};
+pub(crate) use route::missing_chunks;
+pub use route::route;
 pub use scattered::ScatteredRows;

@@ -95,7 +95,7 @@ impl Addresses {
     }
 
     /// A write for each replica that was read.
-    pub(crate) fn writes(&self, layout: &ChunkLayout, kind: WriteKind) -> Result<Vec<ChunkWrite>> {
+    pub fn writes(&self, layout: &ChunkLayout, kind: WriteKind) -> Result<Vec<ChunkWrite>> {
         let mut of_chunk: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         for (index, chunk) in self.chunks.values().iter().enumerate() {
             of_chunk.entry(*chunk).or_default().push(index as u32);
@@ -157,44 +157,5 @@ impl Met {
             self.parts.entry((chunk, part)).or_default().insert(row)
         };
         (0..addresses.len() as u32).filter(is_new).collect::<Vec<_>>().into()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::TableId;
-    use proto::ipc::decode_body;
-
-    fn addresses(of: &[(i64, i64, i64)]) -> Addresses {
-        let column = |pick: fn(&(i64, i64, i64)) -> i64| of.iter().map(pick).collect::<Vec<_>>().into();
-        Addresses {
-            keeps_keys: false,
-            chunks: column(|a| a.0),
-            parts: column(|a| a.1),
-            rows: column(|a| a.2),
-            times: None,
-        }
-    }
-
-    #[test]
-    fn each_chunk_gets_its_own_rows() {
-        let layout = ChunkLayout { table: TableId(1), sort: Vec::new(), time: None, keys: Vec::new() };
-        let writes = addresses(&[(7, 1, 10), (8, 1, 11), (7, 2, 12)]).writes(&layout, WriteKind::Delete).unwrap();
-        let rows = |write: &ChunkWrite| {
-            let body = decode_body(write.body.clone()).unwrap();
-            let column = |index| body.column(index).as_primitive::<Int64Type>().values().to_vec();
-            (write.chunk.0, write.kind, column(0), column(1))
-        };
-        let expected = [(7, WriteKind::Delete, vec![1, 2], vec![10, 12]), (8, WriteKind::Delete, vec![1], vec![11])];
-        assert_eq!(writes.iter().map(rows).collect::<Vec<_>>(), expected);
-    }
-
-    #[test]
-    fn a_row_met_twice_counts_once() {
-        let mut met = Met::default();
-        let found = met.first(&addresses(&[(1, 1, 0), (1, 1, 0), (1, 1, 1000), (1, 2, 0), (2, 1, 0)]));
-        assert_eq!(found.values(), &[0, 2, 3, 4]);
-        assert!(met.first(&addresses(&[(2, 1, 0), (1, 1, 1000)])).is_empty());
     }
 }
