@@ -6,7 +6,8 @@
 //! - The functions are grouped by type: `numbers`, `time`, `text`, `bytea`, `json`, `arrays`, `rows`, `ranges` and `network`.
 //!   `casts` converts between types, and `keys` says how each is compared. `sequences` has `nextval`, `internal` has the functions
 //!   that only plans call, and `upstream` lists those of DataFusion. `extensions` has those of PostgreSQL's extensions.
-//! - `registry` finds them all by name, and `effects` tells a rule which of them can fail.
+//! - `registry` finds them all by name. `scalar::kind` declares those that rules know, with their properties, and `callee` recognizes
+//!   their calls in a plan. `effects` tells a rule which calls can fail.
 //!
 //! Aggregates and hyperfunctions have crates of their own. What a statement may call is in `tree::signatures`.
 //!
@@ -18,6 +19,7 @@
 
 pub mod arrays;
 pub mod bytea;
+mod callee;
 pub mod casts;
 pub mod columns;
 pub mod effects;
@@ -43,9 +45,11 @@ pub mod time;
 pub mod types;
 pub mod upstream;
 
+pub use callee::{computes_key, logical_call, physical_call};
 pub use error::raise;
 pub use internal::raise_error::{RECORD_INPUT, unreadable_record};
 pub use registry::{call, exists};
+pub use scalar::kind::{ScalarKind, ScalarProperty};
 pub use scalar::output::LARGE_BYTES;
 pub use text::catalog_forms::{size_pretty, split_ident};
 pub use text::formatting::quote_ident;

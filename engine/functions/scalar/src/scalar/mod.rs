@@ -6,6 +6,7 @@
 //! gets the binder's, in a constant argument.
 
 pub mod copies;
+pub mod kind;
 pub mod names;
 pub(crate) mod order;
 pub mod output;
@@ -26,6 +27,7 @@ use datafusion::logical_expr::sort_properties::{ExprProperties, SortProperties};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use kind::ScalarKind;
 use order::Order;
 use proto::budget::allowance;
 use proto::footprint::array_bytes;
@@ -168,6 +170,8 @@ enum Overloads {
 #[derive(Debug, Clone)]
 pub struct Function {
     name: &'static str,
+    /// Resolved once, because rules ask for it at each call that they visit.
+    kind: ScalarKind,
     aliases: Vec<String>,
     /// Shown between the operands in EXPLAIN.
     operator: Option<&'static str>,
@@ -197,6 +201,7 @@ impl Function {
     fn of(name: &'static str, overloads: Overloads, evaluate: Evaluate) -> Function {
         Function {
             name,
+            kind: ScalarKind::named(name),
             aliases: Vec::new(),
             operator: None,
             signature: Signature::user_defined(Volatility::Immutable),
@@ -272,6 +277,10 @@ impl Function {
     pub fn typed(mut self) -> Function {
         self.typed = true;
         self
+    }
+
+    pub(crate) fn kind(&self) -> ScalarKind {
+        self.kind
     }
 
     fn overload(&self, types: &[DataType]) -> Option<Overload> {
