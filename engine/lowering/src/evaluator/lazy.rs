@@ -8,9 +8,10 @@ use arrow::datatypes::{DataType, FieldRef, Schema};
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{ColumnarValue, Operator};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::BinaryExpr;
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
+use functions::ScalarKind;
 use functions::effects::{Rewrite, may_physical};
 use semantics::plans::TreeWalk;
 use std::fmt;
@@ -42,9 +43,7 @@ pub fn rewritten(expr: Expr) -> Result<Transformed<Expr>> {
         let kind = match part.downcast_ref::<BinaryExpr>() {
             Some(both) if *both.op() == Operator::And && needs_guard(both.right()) => Kind::And,
             Some(either) if *either.op() == Operator::Or && needs_guard(either.right()) => Kind::Or,
-            None if part.downcast_ref::<ScalarFunctionExpr>().is_some_and(|it| it.name() == "coalesce") => {
-                Kind::Coalesce
-            }
+            None if ScalarKind::called_by_physical(&part) == ScalarKind::Coalesce => Kind::Coalesce,
             _ => return Ok(Transformed::no(part)),
         };
         Ok(Transformed::yes(Arc::new(Lazy { kind, original: part }) as Expr))

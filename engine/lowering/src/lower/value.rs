@@ -8,10 +8,10 @@ use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
-use functions::call;
 use functions::internal::column_type::{COLUMN_TYPE, tells};
 use functions::text::padding::{WITH_BLANKS, WITHOUT_BLANKS};
 use functions::types::{Class, as_records, class};
+use functions::{ScalarKind, call};
 use proto::budget::allowance;
 use semantics::plans::size::expr_bytes;
 use semantics::registry::FUNCTIONS;
@@ -98,7 +98,9 @@ impl Value {
         }
         // The optimizer turns `coalesce` into a CASE, which has no metadata.
         let told = match &self.expr {
-            Expr::ScalarFunction(call) if call.name() == "coalesce" => PgType::from_arrow(self.data_type()),
+            Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::Coalesce => {
+                PgType::from_arrow(self.data_type())
+            }
             _ => PgType::from_field(&self.field),
         };
         match told {
@@ -133,7 +135,9 @@ impl Value {
                     Expr::Literal(ScalarValue::Utf8(text), _) => {
                         return Value::literal(text.as_deref().map(|text| text.trim_end_matches(' ')));
                     }
-                    Expr::ScalarFunction(done) if done.name() == WITHOUT_BLANKS => Expr::ScalarFunction(done),
+                    Expr::ScalarFunction(done) if ScalarKind::of(&done.func) == ScalarKind::WithoutBlanks => {
+                        Expr::ScalarFunction(done)
+                    }
                     texts => call(WITHOUT_BLANKS, vec![texts]),
                 }
             }
@@ -145,7 +149,9 @@ impl Value {
     /// The expression without the call that [`Value::typed`] has put around it, for places where only the values count.
     pub fn untagged(self) -> Expr {
         match self.expr {
-            Expr::ScalarFunction(mut call) if call.name() == COLUMN_TYPE => call.args.swap_remove(0),
+            Expr::ScalarFunction(mut call) if ScalarKind::of(&call.func) == ScalarKind::ColumnType => {
+                call.args.swap_remove(0)
+            }
             expr => expr,
         }
     }

@@ -9,16 +9,15 @@ use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
-use functions::raise;
 use functions::scalar::{Call, Function, Overload};
+use functions::{ScalarKind, raise};
 use proto::Error;
-use semantics::security::SERIES_CONDITIONS;
 use std::sync::Arc;
 
-pub const KEY_MATCHES: &str = SERIES_CONDITIONS[0];
-pub const METRIC_MATCHES: &str = SERIES_CONDITIONS[1];
-pub const LABELS_MATCH: &str = SERIES_CONDITIONS[2];
-pub const TAGS_MATCH: &str = SERIES_CONDITIONS[3];
+pub const KEY_MATCHES: &str = ScalarKind::SeriesMatches.name();
+pub const METRIC_MATCHES: &str = ScalarKind::MetricMatches.name();
+pub const LABELS_MATCH: &str = ScalarKind::LabelsMatch.name();
+pub const TAGS_MATCH: &str = ScalarKind::TagsMatch.name();
 /// The SQL function that makes a key.
 pub const KEY_OF: &str = "prometheus_series";
 /// The SQL function that checks a key.

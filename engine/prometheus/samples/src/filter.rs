@@ -1,7 +1,7 @@
 //! The filter of a selector's scan without expressions. For the samples of a few series, preparing and evaluating those takes longer
 //! than reading the rows. For long series, it tests a key once for a run of rows.
 
-use crate::conditions::{KEY_MATCHES, matching_keys};
+use crate::conditions::matching_keys;
 use crate::selection::{Compiled, Verdict};
 use crate::texts::Texts;
 use crate::{KEY, TIME};
@@ -12,10 +12,10 @@ use arrow::datatypes::{DataType, TimestampMicrosecondType, UInt32Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column};
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
-use functions::scalar::Function;
+use functions::ScalarKind;
 use proto::{LabelCondition, SeriesSelector, ValueTest, in_place};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -110,8 +110,7 @@ impl SampleFilter {
 }
 
 fn is_selector(part: &Expr) -> bool {
-    let call = part.downcast_ref::<ScalarFunctionExpr>();
-    call.is_some_and(|call| call.name() == KEY_MATCHES && call.fun().inner().is::<Function>())
+    ScalarKind::called_by_physical(part) == ScalarKind::SeriesMatches
 }
 
 impl ValueTest for SampleFilter {

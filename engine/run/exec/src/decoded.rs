@@ -9,8 +9,8 @@ use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
-use functions::casts::cast::TIME_CASTS;
 use functions::types::{Class, class};
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, TreeWalk};
 use std::sync::Arc;
@@ -122,12 +122,13 @@ fn is_lasting(plan: &Plan, is_light: bool) -> bool {
 
 /// A decoded call keeps the `now()` of the request that it was decoded for.
 fn may_read_clock(call: &ScalarFunctionExpr, input: Option<&Schema>) -> bool {
-    if TIME_CASTS.contains(&call.name()) {
+    let kind = ScalarKind::of(call.fun());
+    if kind.has(ScalarProperty::CastsToTime) {
         let ty = input.and_then(|input| call.args().first()?.data_type(input).ok());
         return ty.is_none_or(|ty| class(&ty) == Class::Text);
     }
     // The elements of an array may be texts such as 'today'.
-    call.name() == "cast_array" || call.fun().signature().volatility == Volatility::Stable
+    kind == ScalarKind::CastArray || call.fun().signature().volatility == Volatility::Stable
 }
 
 #[cfg(test)]

@@ -17,17 +17,11 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
+use functions::{ScalarKind, ScalarProperty};
 use lowering::lazy;
 use semantics::plans::Plan;
 use semantics::plans::class::{Classified, Property};
 use std::sync::Arc;
-
-/// They are quick for any short arguments. `Function` looks at the lengths.
-const FUNCTIONS: &str = "abs array_length array_subscript canonical_form cast_bool cast_decimal cast_float4 cast_float8 cast_int2 cast_int4
-    cast_int8 cast_numeric cast_text ceil check_length column_type concat concat_ws date_part date_trunc enum_key extract floor
-    greatest_number identity initcap json_get json_get_text jsonb_contains jsonb_exists jsonb_get jsonb_get_path jsonb_get_path_text
-    jsonb_get_text least_number length lower numeric_add numeric_div numeric_mul numeric_neg numeric_sub round sign substr text_concat
-    series_matches time_bucket timezone trim_scale trunc upper without_blanks";
 
 /// For a plan whose scans are not bound yet.
 pub fn is_light(plan: &Plan) -> bool {
@@ -81,7 +75,7 @@ pub(crate) fn is_light_expr(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> boo
         // A user's routine may loop.
         call.fun().inner().is::<Function>()
             && call.fun().signature().volatility == Volatility::Immutable
-            && (FUNCTIONS.split_whitespace().any(|name| name == call.name()) || has_fixed_widths())
+            && (ScalarKind::of(call.fun()).has(ScalarProperty::Light) || has_fixed_widths())
     } else if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
         matches!(binary.op(), And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom)
             || has_fixed_widths()

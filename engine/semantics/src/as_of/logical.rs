@@ -4,8 +4,8 @@
 use datafusion::common::JoinType;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, Join};
-use functions::call;
 use functions::internal::as_of::MARKER;
+use functions::{ScalarKind, call};
 
 pub fn marker(conditions: Expr) -> Expr {
     call(MARKER, vec![conditions])
@@ -13,7 +13,7 @@ pub fn marker(conditions: Expr) -> Expr {
 
 pub fn within_marker(condition: &Expr) -> Option<&Expr> {
     match condition {
-        Expr::ScalarFunction(call) if call.name() == MARKER => call.args.first(),
+        Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::AsOfMatch => call.args.first(),
         _ => None,
     }
 }

@@ -5,6 +5,7 @@ use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use definitions::continuous::{Bucket, CalendarOffset, WallClock};
+use functions::{ScalarKind, logical_call};
 use types::bucket::Width;
 use types::calendar::US_PER_DAY;
 use types::{Zone, is_finite};
@@ -17,8 +18,7 @@ pub fn bucket_of<'a>(expr: &'a Expr, ty: &DataType) -> Option<(Bucket, &'a Expr)
 
 /// As [`bucket_of`], but also for buckets that depend on the session's zone, if that is given.
 pub fn bucket_in_session<'a>(expr: &'a Expr, ty: &DataType, session_zone: Option<&str>) -> Option<(Bucket, &'a Expr)> {
-    let Expr::ScalarFunction(call) = expr else { return None };
-    let ("time_bucket", [width, time, rest @ ..]) = (call.name(), &call.args[..]) else {
+    let (ScalarKind::TimeBucket, [width, time, rest @ ..]) = logical_call(expr)? else {
         return None;
     };
     let mut bucket = match width.as_literal()? {
@@ -66,8 +66,7 @@ fn with_offset(bucket: Bucket, by: IntervalMonthDayNano, zone: &str, is_of_dates
 
 /// Of `date_trunc(unit, time)`, for a time of this type.
 pub fn bucket_of_truncation<'a>(expr: &'a Expr, ty: &DataType, session_zone: &str) -> Option<(Bucket, &'a Expr)> {
-    let Expr::ScalarFunction(call) = expr else { return None };
-    let ("date_trunc", [unit, time]) = (call.name(), &call.args[..]) else { return None };
+    let (ScalarKind::DateTrunc, [unit, time]) = logical_call(expr)? else { return None };
     let mut bucket = Bucket::plain(match unit.as_literal()?.try_as_str()??.to_ascii_lowercase().as_str() {
         "second" => Width::Us(1_000_000),
         "minute" => Width::Us(60_000_000),

@@ -6,6 +6,7 @@ use crate::plans::has_part;
 use datafusion::common::Column;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, JoinType, LogicalPlan, Operator};
+use functions::ScalarKind;
 use functions::types::{Class, class};
 
 /// All bounds found.
@@ -32,7 +33,11 @@ pub fn column_of(expr: &Expr) -> Option<&Column> {
             _ => None,
         },
         Expr::ScalarFunction(call) => match call.args.as_slice() {
-            [inner] if matches!(call.name(), "cast_timestamp" | "cast_timestamptz") => column_of(inner),
+            [inner]
+                if matches!(ScalarKind::of(&call.func), ScalarKind::CastTimestamp | ScalarKind::CastTimestamptz) =>
+            {
+                column_of(inner)
+            }
             _ => None,
         },
         _ => None,
@@ -50,10 +55,7 @@ pub fn is_bound(expr: &Expr) -> bool {
     let needs_rows = |part: &Expr| {
         matches!(part, Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | AggregateFunction(_) | WindowFunction(_))
     };
-    let varies = |part: &Expr| match part {
-        Expr::ScalarFunction(call) if call.name() == "clock_timestamp" => false,
-        _ => part.is_volatile_node(),
-    };
+    let varies = |part: &Expr| part.is_volatile_node() && ScalarKind::called_by(part) != ScalarKind::ClockTimestamp;
     !expr.any_column_refs() && !has_part(expr, |part| varies(part) || needs_rows(part))
 }
 

@@ -4,7 +4,7 @@
 use super::HostFunction;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::sequences::{changes_sequence, is_of_sequences};
+use functions::{ScalarKind, ScalarProperty};
 use std::sync::Arc;
 
 /// The calls of some expressions that read or change the state of the session.
@@ -50,8 +50,9 @@ impl Access {
             return Some(Access { state: if writes { State::All } else { State::Other }, writes });
         }
         let oid = || call.args().first()?.downcast_ref::<Literal>()?.value().to_string().parse::<u32>().ok();
-        is_of_sequences(call.name())
-            .then(|| Access { state: State::Sequence(oid()), writes: changes_sequence(call.name()) })
+        let kind = ScalarKind::of(call.fun());
+        kind.has(ScalarProperty::UsesSequence)
+            .then(|| Access { state: State::Sequence(oid()), writes: kind.has(ScalarProperty::ChangesSequence) })
     }
 
     fn conflicts_with(&self, other: &Access) -> bool {

@@ -11,8 +11,8 @@ use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::{
     self, ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
-use functions::raise;
 use functions::rows::reshaped;
+use functions::{ScalarKind, raise};
 use proto::Error;
 use std::any::Any;
 use std::sync::{Arc, Weak};
@@ -112,8 +112,16 @@ impl HostFunction {
         self.target.volatility == Volatility::Volatile
     }
 
+    /// It is `Unknown` for a user's routine, whatever its name.
+    pub fn kind(&self) -> ScalarKind {
+        match self.target.callee {
+            Callee::Builtin(function) => ScalarKind::named(function.implementation),
+            Callee::Routine(_) | Callee::Commit => ScalarKind::Unknown,
+        }
+    }
+
     pub fn is_set_config(&self) -> bool {
-        matches!(self.target.callee, Callee::Builtin(function) if function.implementation == "set_config")
+        self.kind() == ScalarKind::SetConfig
     }
 
     /// The same function, which is computed when its turn comes and never in advance.

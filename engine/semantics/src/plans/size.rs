@@ -4,6 +4,7 @@ use crate::plans::{PlanWalk, TreeWalk};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use functions::ScalarKind;
 
 /// This was measured on long lists.
 const PART_BYTES: usize = 1500;
@@ -39,7 +40,7 @@ pub fn expr_bytes(expr: &Expr) -> Result<usize> {
         });
         match part {
             // It becomes a CASE that tests each value but the last, and then returns it. DataFusion analyzes each test twice.
-            Expr::ScalarFunction(call) if call.name() == "coalesce" => {
+            Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::Coalesce => {
                 for (at, arg) in call.args.iter().rev().enumerate() {
                     bytes = bytes.saturating_add(expr_bytes(arg)?.saturating_mul(if at == 0 { 1 } else { 3 }));
                 }

@@ -19,8 +19,6 @@ use proto::Error;
 use std::sync::Arc;
 
 const NAME: &str = "SecurityBarrier";
-/// The functions that apply PromQL's matchers. They are leakproof, too.
-pub const SERIES_CONDITIONS: [&str; 4] = ["series_matches", "metric_matches", "labels_match", "tags_match"];
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 pub struct Barrier(pub LogicalPlan, pub Passing);

@@ -8,5 +8,5 @@
 mod barrier;
 mod columns;
 
-pub use barrier::{Barrier, Passing, SERIES_CONDITIONS, fenced, is_barrier, physical, with_barrier, without_barriers};
+pub use barrier::{Barrier, Passing, fenced, is_barrier, physical, with_barrier, without_barriers};
 pub use columns::{HiddenColumns, check_columns, with_nulls};

@@ -7,7 +7,7 @@ use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
-use functions::casts::cast::TIME_CASTS;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::TreeWalk;
 use std::sync::Arc;
 use tree::ExprKind;
@@ -70,5 +70,5 @@ pub(crate) fn folded(expr: Expr, context: &Context) -> Result<Option<ScalarValue
 fn may_change(expr: &Expr, schema: &DFSchema) -> Result<bool> {
     let Expr::ScalarFunction(call) = expr else { return Ok(false) };
     Ok(call.func.signature().volatility != Volatility::Immutable
-        || (TIME_CASTS.contains(&call.name()) && call.args[0].get_type(schema)?.is_string()))
+        || (ScalarKind::of(&call.func).has(ScalarProperty::CastsToTime) && call.args[0].get_type(schema)?.is_string()))
 }

@@ -3,6 +3,7 @@
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::ScalarValue;
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate, Origin};
+use functions::{ScalarKind, ScalarProperty};
 use types::calendar::US_PER_DAY;
 
 /// The shares of rows that pass a condition about which statistics say nothing.
@@ -49,16 +50,16 @@ pub(crate) fn fitted(mut input: Estimate, schema: &Schema) -> Estimate {
     input
 }
 
-/// A function of these columns. `call` has the name and the first argument of the function of time in it.
+/// A function of these columns. `call` has the kind and the first argument of the function of time in it.
 pub(crate) fn computed(
     ty: &DataType,
     columns: &[ColumnEstimate],
-    call: Option<(&str, &ScalarValue)>,
+    call: Option<(ScalarKind, &ScalarValue)>,
 ) -> ColumnEstimate {
     let span = columns.first().and_then(|time| time.range).map(|(min, max)| max - min);
     let call = call.filter(|_| columns.len() == 1);
     let buckets = span.and_then(|span| Some((span / width_of(call?.1)?.max(1.0)).floor() + 1.0));
-    let cycle = call.filter(|(name, _)| is_field(name)).and_then(|(_, field)| cycle_of(field));
+    let cycle = call.filter(|(kind, _)| kind.has(ScalarProperty::ExtractsField)).and_then(|(_, field)| cycle_of(field));
     let buckets = buckets.into_iter().chain(cycle).reduce(f64::min);
     let days = span.map(|span| span / US_PER_DAY as f64 + 1.0);
     let buckets = buckets.or(days.filter(|days| *ty == DataType::Date32 && columns.len() == 1 && *days >= 2.0));
@@ -97,13 +98,9 @@ pub(crate) fn combinations<'a>(columns: impl Iterator<Item = &'a ColumnEstimate>
     f64::min(all, ROWS_MAX)
 }
 
-/// Whether its first argument says how many values it makes of a range of times.
-pub(crate) fn is_of_time(function: &str) -> bool {
-    matches!(function, "time_bucket" | "date_trunc" | "date_bin") || is_field(function)
-}
-
-fn is_field(function: &str) -> bool {
-    matches!(function, "extract" | "date_part")
+/// Whether the function's first argument says how many distinct values it makes of a range of times.
+pub(crate) fn divides_time(function: ScalarKind) -> bool {
+    function.has(ScalarProperty::BucketsTime) || function.has(ScalarProperty::ExtractsField)
 }
 
 /// After so many values, a field of a time repeats.

@@ -11,6 +11,7 @@ use datafusion::logical_expr::{
 };
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::widening::{FirstRows, Widening};
+use functions::ScalarKind;
 use semantics::security::is_barrier;
 use std::cell::RefCell;
 
@@ -171,10 +172,10 @@ pub(crate) fn column_of(expr: &Expr, schema: &DFSchema, input: &Estimate) -> Col
 }
 
 /// It may be within others, as in `date_trunc('week', time)::date`.
-fn call_of_time(expr: &Expr) -> Option<(&str, &ScalarValue)> {
+fn call_of_time(expr: &Expr) -> Option<(ScalarKind, &ScalarValue)> {
     match expr {
-        Expr::ScalarFunction(call) if formulas::is_of_time(call.name()) => {
-            Some((call.name(), call.args.first()?.as_literal()?))
+        Expr::ScalarFunction(call) if formulas::divides_time(ScalarKind::of(&call.func)) => {
+            Some((ScalarKind::of(&call.func), call.args.first()?.as_literal()?))
         }
         Expr::ScalarFunction(call) => call_of_time(call.args.first()?),
         Expr::Cast(cast) => call_of_time(&cast.expr),

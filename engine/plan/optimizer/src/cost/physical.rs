@@ -20,6 +20,7 @@ use datafusion::physical_plan::union::UnionExec;
 use exec::fragment::estimate::{ColumnEstimate, Confidence, Estimate};
 use exec::fragment::scan::ChunkScan;
 use exec::shuffle::SpoolScan;
+use functions::ScalarKind;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -142,10 +143,10 @@ fn column_of(expr: &Arc<dyn PhysicalExpr>, schema: &Schema, input: &Estimate) ->
     formulas::one_of(computed, results.map(|result| column_of(result, schema, input)))
 }
 
-fn call_of_time(expr: &Arc<dyn PhysicalExpr>) -> Option<(&str, &ScalarValue)> {
+fn call_of_time(expr: &Arc<dyn PhysicalExpr>) -> Option<(ScalarKind, &ScalarValue)> {
     match expr.downcast_ref::<ScalarFunctionExpr>() {
-        Some(call) if formulas::is_of_time(call.name()) => {
-            Some((call.name(), call.args().first()?.downcast_ref::<Literal>()?.value()))
+        Some(call) if formulas::divides_time(ScalarKind::of(call.fun())) => {
+            Some((ScalarKind::of(call.fun()), call.args().first()?.downcast_ref::<Literal>()?.value()))
         }
         Some(call) => call_of_time(call.args().first()?),
         None => call_of_time(expr.downcast_ref::<CastExpr>()?.expr()),

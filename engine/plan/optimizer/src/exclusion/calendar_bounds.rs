@@ -5,6 +5,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, Operator};
 use definitions::TableDef;
+use functions::ScalarKind;
 use proto::{ColumnPredicate, PredicateKind, Scalar};
 use types::TimeZone;
 use types::calendar::{US_PER_DAY, US_PER_HOUR, US_PER_MINUTE, US_PER_SECOND};
@@ -54,7 +55,7 @@ pub(crate) fn implied(
     while let Expr::ScalarFunction(call) = inner
         && calls.len() < CALLS_MAX
     {
-        calls.push((call.name(), &call.args[..]));
+        calls.push((ScalarKind::of(&call.func), &call.args[..]));
         inner = call.args.get(1).or(call.args.first())?;
     }
     let column = table.column(&inner.try_as_col()?.name)?;
@@ -66,18 +67,18 @@ pub(crate) fn implied(
 }
 
 /// `calls` begins with the outermost one. `is_absolute` says whether the column is a `timestamptz`.
-fn steps(calls: &[(&str, &[Expr])], mut is_absolute: bool, session: TimeZone) -> Option<Vec<Step>> {
+fn steps(calls: &[(ScalarKind, &[Expr])], mut is_absolute: bool, session: TimeZone) -> Option<Vec<Step>> {
     let mut steps = Vec::new();
     for call in calls.iter().rev() {
         let (zone, step, gives_absolute) = match *call {
-            ("cast_date", [_]) => (session, Some(Step::ToDate), false),
-            ("cast_timestamp", [_]) => (session, None, false),
-            ("cast_timestamptz", [_]) => (session, None, true),
+            (ScalarKind::CastDate, [_]) => (session, Some(Step::ToDate), false),
+            (ScalarKind::CastTimestamp, [_]) => (session, None, false),
+            (ScalarKind::CastTimestamptz, [_]) => (session, None, true),
             // A date would be converted to a timestamp first.
             _ if matches!(steps.last(), Some(Step::ToDate)) => return None,
-            ("timezone", [zone, _]) => (TimeZone::find(text(zone)?)?, None, !is_absolute),
-            ("date_trunc", [unit, _]) => (session, Some(truncation(unit)?), is_absolute),
-            ("date_trunc", [unit, _, zone]) if is_absolute => {
+            (ScalarKind::Timezone, [zone, _]) => (TimeZone::find(text(zone)?)?, None, !is_absolute),
+            (ScalarKind::DateTrunc, [unit, _]) => (session, Some(truncation(unit)?), is_absolute),
+            (ScalarKind::DateTrunc, [unit, _, zone]) if is_absolute => {
                 (TimeZone::find(text(zone)?)?, Some(truncation(unit)?), true)
             }
             _ => return None,

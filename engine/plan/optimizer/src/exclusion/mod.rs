@@ -15,8 +15,8 @@ use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
 use definitions::{ChunkDef, Hypertable, Slices, TableChunks, TableDef};
 use exec::fragment::comparisons::{compared, is_same_kind, scalar};
+use functions::ScalarKind;
 use functions::internal::in_set;
-use functions::keys::comparison::CITEXT_KEY;
 use functions::time::uuid_v7;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, Slot, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
@@ -43,7 +43,10 @@ pub fn caseless_lists(table: &TableDef, zone: &str, filters: &[Expr]) -> Vec<Col
         return Vec::new();
     }
     let bare = |part: Expr| match part {
-        Expr::ScalarFunction(mut call) if call.name() == CITEXT_KEY && call.args[0].try_as_col().is_some() => {
+        // `lower` is the key by which a `citext` is compared.
+        Expr::ScalarFunction(mut call)
+            if ScalarKind::of(&call.func) == ScalarKind::Lower && call.args[0].try_as_col().is_some() =>
+        {
             Ok(Transformed::yes(call.args.remove(0)))
         }
         part => Ok(Transformed::no(part)),
@@ -126,7 +129,9 @@ fn column(table: &TableDef, expr: &Expr) -> Option<(ColumnId, DataType, Exactnes
         },
         Expr::Cast(cast) if matches!(cast.field.data_type(), DataType::Timestamp(..)) => date_column(table, &cast.expr),
         Expr::ScalarFunction(call) => match call.args.as_slice() {
-            [date] if matches!(call.func.name(), "cast_timestamp" | "cast_timestamptz") => date_column(table, date),
+            [date] if matches!(ScalarKind::of(&call.func), ScalarKind::CastTimestamp | ScalarKind::CastTimestamptz) => {
+                date_column(table, date)
+            }
             _ => None,
         },
         _ => None,

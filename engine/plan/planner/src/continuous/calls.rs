@@ -18,11 +18,10 @@ use aggregates::Kind;
 use datafusion::common::{DFSchema, Result, internal_err};
 use datafusion::logical_expr::expr::{AggregateFunction, ScalarFunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit, when};
-use functions::keys::canonical::CANONICAL;
 use functions::keys::comparison::Key;
-use functions::keys::nested_keys::NESTED_KEY;
 use functions::rows::MAKE_ROW;
 use functions::types::described;
+use functions::{ScalarKind, computes_key};
 use hyperfunctions::Accuracy;
 use lowering::routine::UserAggregate;
 use semantics::continuous::States;
@@ -125,8 +124,8 @@ fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<Aggreg
 
 fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
     let key = call.args.first().and_then(|value| Key::of(&PgType::from_field(&value.to_field(schema).ok()?.1)?));
-    [CANONICAL, NESTED_KEY].contains(&call.name())
-        || key.is_some_and(|key| key.orders_only && key.function == call.name())
+    matches!(ScalarKind::of(&call.func), ScalarKind::CanonicalForm | ScalarKind::NestedKey)
+        || key.is_some_and(|key| key.orders_only && computes_key(&call.func, key))
 }
 
 /// An array of arrays or of intervals.

@@ -10,6 +10,7 @@ use datafusion::common::DFSchema;
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, lit, when};
+use functions::ScalarKind;
 use functions::scalar::cast_to;
 use functions::types::NUMERIC;
 use semantics::continuous::States;
@@ -124,9 +125,14 @@ impl Product {
             _ if is_of_source(expr) => Some(Product { of_source: Some(expr.clone()), others: Vec::new() }),
             Expr::BinaryExpr(BinaryExpr { left, op: Operator::Multiply, right }) => of_both(left, right),
             Expr::Cast(cast) => of_widened(&cast.expr),
-            Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
-                ("int_mul" | "float_mul" | "numeric_mul", [left, right]) => of_both(left, right),
-                ("cast_int8" | "cast_float8" | "cast_decimal" | "cast_numeric", [inner, ..]) => of_widened(inner),
+            Expr::ScalarFunction(call) => match (ScalarKind::of(&call.func), &call.args[..]) {
+                (ScalarKind::IntMul | ScalarKind::FloatMul | ScalarKind::NumericMul, [left, right]) => {
+                    of_both(left, right)
+                }
+                (
+                    ScalarKind::CastInt8 | ScalarKind::CastFloat8 | ScalarKind::CastDecimal | ScalarKind::CastNumeric,
+                    [inner, ..],
+                ) => of_widened(inner),
                 _ => None,
             },
             _ => None,

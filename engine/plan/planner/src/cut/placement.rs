@@ -12,7 +12,7 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{Distribution, ExecutionPlanProperties, Partitioning};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::Shards;
-use functions::sequences::is_of_sequences;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::host::HostFunction;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, TreeWalk};
@@ -71,7 +71,7 @@ fn calls_coordinator(plan: &Plan) -> Option<String> {
                 Some(call) if HostFunction::of(call.fun()).is_some() => {
                     Some(format!("{} runs on the access node only", call.name()))
                 }
-                Some(call) if is_of_sequences(call.name()) => {
+                Some(call) if ScalarKind::of(call.fun()).has(ScalarProperty::UsesSequence) => {
                     Some("the access node gives the numbers of sequences".to_owned())
                 }
                 _ => return Ok(TreeNodeRecursion::Continue),

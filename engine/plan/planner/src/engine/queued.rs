@@ -7,6 +7,7 @@ use crate::context::QueryContext;
 use crate::exchange::direct::{Direct, TextForm};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
+use functions::{ScalarKind, ScalarProperty};
 use futures::{StreamExt, stream};
 use proto::{Error, Result};
 use resources::queue::{Profile, Query};
@@ -113,6 +114,6 @@ impl Query for Queued {
 }
 
 fn may_have_effects(expr: &Expr) -> bool {
-    let is_harmless = |expr: &Expr| matches!(expr, Expr::ScalarFunction(call) if matches!(call.name(), "random" | "gen_random_uuid" | "clock_timestamp"));
+    let is_harmless = |expr: &Expr| ScalarKind::called_by(expr).has(ScalarProperty::ChangesNothing);
     expr.exists(|expr| Ok(expr.is_volatile_node() && !is_harmless(expr))).unwrap_or(true)
 }

@@ -17,22 +17,17 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use exec::parameter::placeholder::parameter;
-use functions::LARGE_BYTES;
-use functions::casts::cast::TIME_CASTS;
 use functions::internal::in_set::LIST_ITEMS_MAX;
 use functions::lists::innermost;
 use functions::scalar::{Function, Overload};
-use functions::time::gapfill::BUCKET;
 use functions::types::{Class, class};
+use functions::{LARGE_BYTES, ScalarKind, ScalarProperty};
 use optimizer::rewrites::fallback::declined;
 use semantics::plans::{PlanWalk, TreeWalk};
 use std::sync::Arc;
 
-/// Functions whose constant arguments decide their result's type, or what planners can make of the call.
-const DECIDED_BY_ARGUMENTS: [&str; 7] =
-    ["date_trunc", "extract", "regexp_imatch", "regexp_is_match", "round", "time_bucket", "trunc"];
 /// `HELD(x, placeholder)` is `x`, but the optimizer cannot compute it, nor a call around it.
-const HELD: &str = "held for its run";
+const HELD: &str = ScalarKind::Held.name();
 /// The id of that placeholder.
 const UNKNOWN: &str = "?";
 
@@ -146,7 +141,9 @@ fn is_limit(node: &LogicalPlan) -> bool {
 /// An expression of an optimized plan without what kept its stable calls from being computed.
 pub(super) fn released(expr: Expr) -> Result<Transformed<Expr>> {
     expr.transform_up(|part| match part {
-        Expr::ScalarFunction(mut call) if call.name() == HELD => Ok(Transformed::yes(call.args.swap_remove(0))),
+        Expr::ScalarFunction(mut call) if ScalarKind::of(&call.func) == ScalarKind::Held => {
+            Ok(Transformed::yes(call.args.swap_remove(0)))
+        }
         // The optimizer makes a column of one that it sees twice.
         Expr::Placeholder(Placeholder { id, .. }) if id == UNKNOWN => Ok(Transformed::yes(lit(true))),
         part => Ok(Transformed::no(part)),
@@ -156,11 +153,11 @@ pub(super) fn released(expr: Expr) -> Result<Transformed<Expr>> {
 /// Whether `part` is a call that may give another value for the same arguments in another run. A text may be `'today'`.
 pub(super) fn is_stable_call(part: &Expr, schema: &DFSchema) -> bool {
     let Expr::ScalarFunction(call) = part else { return false };
-    match call.name() {
-        name if TIME_CASTS.contains(&name) => {
+    match ScalarKind::of(&call.func) {
+        kind if kind.has(ScalarProperty::CastsToTime) => {
             call.args[0].get_type(schema).map_or(true, |ty| class(&ty) == Class::Text)
         }
-        "cast_array" => part.get_type(schema).map_or(true, |ty| innermost(&ty).0.is_temporal()),
+        ScalarKind::CastArray => part.get_type(schema).map_or(true, |ty| innermost(&ty).0.is_temporal()),
         _ => call.func.signature().volatility == Volatility::Stable,
     }
 }
@@ -290,9 +287,9 @@ fn deciding_children(expr: &Expr, schema: &DFSchema) -> impl Fn(usize) -> bool +
     let count = match expr {
         Expr::Like(_) | Expr::SimilarTo(_) | Expr::AggregateFunction(_) | Expr::WindowFunction(_) => usize::MAX,
         Expr::InList(list) if list.list.len() > LIST_ITEMS_MAX => usize::MAX,
-        Expr::ScalarFunction(call) if DECIDED_BY_ARGUMENTS.contains(&call.name()) => usize::MAX,
+        Expr::ScalarFunction(call) if ScalarKind::of(&call.func).has(ScalarProperty::PlannedByConstants) => usize::MAX,
         // The width and the zone, but not the range.
-        Expr::ScalarFunction(call) if call.name() == BUCKET => {
+        Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::TimeBucketGapfill => {
             let is_zone = |argument: &Expr| argument.get_type(schema).is_ok_and(|ty| ty.is_string());
             if call.args.get(2).is_some_and(is_zone) { 3 } else { 1 }
         }

@@ -5,16 +5,15 @@ use arrow::array::Array;
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable};
-use functions::arrays::quantified::ANY;
+use functions::{ScalarKind, logical_call};
 
 /// A list repeats its last element up to the next of these lengths. They are few, because each needs its own plan.
 const LENGTHS: [usize; 3] = [4, 16, 64];
 
 /// The column, its type and the array of such a condition. The column has integers or texts.
 pub(super) fn operands<'a>(condition: &'a Expr, schema: &DFSchema) -> Option<(&'a Expr, DataType, &'a Expr)> {
-    let Expr::ScalarFunction(call) = condition else { return None };
-    let [value, array, operator] = &call.args[..] else { return None };
-    (call.name() == ANY && operator.as_literal()?.try_as_str()?? == "=").then_some(())?;
+    let (ScalarKind::CompareAny, [value, array, operator]) = logical_call(condition)? else { return None };
+    (operator.as_literal()?.try_as_str()?? == "=").then_some(())?;
     let column = match value {
         Expr::Cast(widened) if *widened.field.data_type() == DataType::Int64 => &*widened.expr,
         bare => bare,

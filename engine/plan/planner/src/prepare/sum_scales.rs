@@ -11,7 +11,7 @@ use datafusion::common::{Column, DFSchema, ScalarValue};
 use datafusion::logical_expr::logical_plan::{MaterializedCteId, MaterializedCtePlan};
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Distinct, Expr, ExprSchemable, LogicalPlan};
-use functions::time::gapfill::LOCF;
+use functions::ScalarKind;
 use functions::types::NUMERIC;
 use std::collections::HashMap;
 use tree::RelationName;
@@ -167,19 +167,25 @@ impl Walk<'_> {
             }
             Expr::AggregateFunction(call) => self.call(Kind::of(&call.func), &call.params.args, inputs),
             Expr::WindowFunction(call) => self.call(Kind::over_window(&call.fun), &call.params.args, inputs),
-            Expr::ScalarFunction(call) => self.function(call.name(), &call.args, inputs),
+            Expr::ScalarFunction(call) => self.function(ScalarKind::of(&call.func), &call.args, inputs),
             _ => None,
         }
     }
 
-    fn function(&mut self, name: &str, arguments: &[Expr], inputs: &Inputs<'_>) -> Option<Scale> {
-        match name {
-            "cast_numeric" | "numeric_neg" | "abs" | "nullif" => self.value(arguments.first()?, inputs),
-            "coalesce" | "greatest" | "least" => Scale::common(self.all(arguments, inputs)),
-            LOCF => Scale::common(self.all(arguments.iter().take(2), inputs)),
-            "numeric_add" | "numeric_sub" => Scale::combined(self.all(arguments, inputs), |a, b| Some(a.max(b))),
-            "numeric_mul" => Scale::combined(self.all(arguments, inputs), u8::checked_add),
-            "round" | "trunc" => {
+    fn function(&mut self, kind: ScalarKind, arguments: &[Expr], inputs: &Inputs<'_>) -> Option<Scale> {
+        match kind {
+            ScalarKind::CastNumeric | ScalarKind::NumericNeg | ScalarKind::Abs | ScalarKind::NullIf => {
+                self.value(arguments.first()?, inputs)
+            }
+            ScalarKind::Coalesce | ScalarKind::Greatest | ScalarKind::Least => {
+                Scale::common(self.all(arguments, inputs))
+            }
+            ScalarKind::Locf => Scale::common(self.all(arguments.iter().take(2), inputs)),
+            ScalarKind::NumericAdd | ScalarKind::NumericSub => {
+                Scale::combined(self.all(arguments, inputs), |a, b| Some(a.max(b)))
+            }
+            ScalarKind::NumericMul => Scale::combined(self.all(arguments, inputs), u8::checked_add),
+            ScalarKind::Round | ScalarKind::Trunc => {
                 let digits = match arguments.get(1).map(Expr::as_literal) {
                     None => 0,
                     Some(Some(ScalarValue::Int32(Some(digits)))) => i64::from(*digits),

@@ -4,6 +4,7 @@ use super::{BYTES_MAX, Program};
 use datafusion::scalar::ScalarValue;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, KeyDef, TableDef};
+use functions::ScalarKind;
 use functions::scalar_value::parse_scalar;
 use proto::ColumnId;
 use std::convert::Infallible;
@@ -11,7 +12,8 @@ use tree::signatures::Place;
 use tree::{Builder, Change, Column, Comparison, Conflict, Constant, Expr, ExprKind, StoredColumn, Target, Volatility};
 use types::{PgType, TimeContext};
 
-/// Operators and functions whose time and result are small if their arguments are.
+/// Operators and functions whose time and result are small if their arguments are. These are names in SQL, not kinds of functions:
+/// each stands for all its signatures.
 const CHEAP: &str = "+ - * / % & | # || -> ->> abs round coalesce nullif greatest least length char_length lower upper btrim \
                      jsonb_set array_append array_remove date_trunc timezone";
 
@@ -163,7 +165,8 @@ fn is_cheap(expr: &Expr, inputs: &[Column]) -> bool {
                     && function.place == Place::Anywhere
                     && function.extension.is_none()
                     && function.volatility != Volatility::Volatile
-                    && (function.implementation == "now" || CHEAP.split(' ').any(|name| name == function.name))
+                    && (ScalarKind::named(function.implementation) == ScalarKind::Now
+                        || CHEAP.split(' ').any(|name| name == function.name))
             }
             ExprKind::Subquery(_) | ExprKind::Quantified { op: tree::ArrayTest::Operator(_), .. } => false,
             _ => true,
@@ -205,5 +208,17 @@ fn unwidened(expr: &Expr) -> &Expr {
         | (PgType::Text | PgType::Varchar(_), PgType::Text | PgType::Varchar(None)) => unwidened(inner),
         (from, to) if from == to => unwidened(inner),
         _ => expr,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CHEAP;
+
+    #[test]
+    fn each_cheap_name_has_a_signature() {
+        for name in CHEAP.split(' ') {
+            assert!(tree::signatures::all().any(|signature| signature.name == name), "{name}");
+        }
     }
 }

@@ -4,6 +4,7 @@
 use super::compile::key_positions;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, TableDef};
+use functions::ScalarKind;
 use proto::ColumnId;
 use proto::upsert::ColumnRule;
 use tree::{Column, Conflict, Expr, ExprKind, Target};
@@ -34,7 +35,10 @@ fn rule_of(value: &Expr, new: &Column, stored: &Column) -> Option<ColumnRule> {
     match &value.kind {
         ExprKind::Column(id) if *id == new.id => Some(ColumnRule::New),
         ExprKind::Column(id) if *id == stored.id => Some(ColumnRule::Stored),
-        ExprKind::Call(call) if call.function.routine().is_none() && call.function.name == "coalesce" => {
+        ExprKind::Call(call)
+            if call.function.routine().is_none()
+                && ScalarKind::named(call.function.implementation) == ScalarKind::Coalesce =>
+        {
             let read = call.args.iter().map(Expr::as_column);
             read.eq([Some(new.id), Some(stored.id)]).then_some(ColumnRule::NewUnlessNull)
         }

@@ -5,12 +5,12 @@ use arrow::array::Array;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Literal};
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::utils::collect_columns;
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
-use functions::arrays::quantified::ANY;
+use functions::{ScalarKind, physical_call};
 use proto::{PredicateKind, Scalar};
 use semantics::plans::TreeWalk;
 use std::sync::Arc;
@@ -50,8 +50,8 @@ pub fn is_same_kind(column: &DataType, value: &DataType) -> bool {
 
 /// The column of `column > (SELECT …)` or `column = ANY (ARRAY(SELECT …))`, and its predicate. `None` also before the subquery has run.
 pub fn of_subquery(term: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<(usize, PredicateKind)> {
-    if let Some(call) = term.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == ANY) {
-        let [value, array, operator] = call.args() else { return None };
+    if let Some((ScalarKind::CompareAny, args)) = physical_call(term) {
+        let [value, array, operator] = args else { return None };
         let is_equality = operator.downcast_ref::<Literal>()?.value().try_as_str()?? == "=";
         let (at, ScalarValue::List(array)) = (column(value).filter(|_| is_equality)?, subquery_value(array)?) else {
             return None;

@@ -9,8 +9,9 @@ use arrow::array::{ArrayRef, Decimal128Array, Decimal256Array, Int64Array, Recor
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{DataType, Schema, i256};
 use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::{ScalarKind, physical_call};
 use std::sync::Arc;
 use types::numeric::FREE;
 
@@ -110,12 +111,11 @@ impl BatchSums {
 }
 
 fn without_addend(argument: &Arc<dyn PhysicalExpr>) -> Option<(&Arc<dyn PhysicalExpr>, i64)> {
-    let call = argument.downcast_ref::<ScalarFunctionExpr>()?;
-    match (call.name(), call.args()) {
-        ("int_add", [left, right]) => {
+    match physical_call(argument)? {
+        (ScalarKind::IntAdd, [left, right]) => {
             Some(left).zip(constant_count(right)).or_else(|| Some(right).zip(constant_count(left)))
         }
-        ("int_sub", [left, right]) => Some((left, -constant_count(right)?)),
+        (ScalarKind::IntSub, [left, right]) => Some((left, -constant_count(right)?)),
         _ => None,
     }
 }

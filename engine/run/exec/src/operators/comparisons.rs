@@ -5,9 +5,9 @@ use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, LikeExpr, Literal};
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::keys::comparison::NUMERIC_KEY;
+use functions::{ScalarKind, physical_call};
 use kernels::{Kernels, texts};
 use lowering::lazy;
 use std::cmp::Ordering;
@@ -74,11 +74,8 @@ fn compare(column: &dyn Array, operator: Operator, constant: &ScalarValue) -> Op
 
 /// The column of which `expr` is the numeric key.
 pub(super) fn below_key(expr: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
-    expr.downcast_ref::<ScalarFunctionExpr>()
-        .filter(|call| call.name() == NUMERIC_KEY)?
-        .args()
-        .first()?
-        .downcast_ref::<Column>()
+    let (ScalarKind::NumericKey, [value, ..]) = physical_call(expr)? else { return None };
+    value.downcast_ref::<Column>()
 }
 
 /// Numerics need no key here: those that equal the constant lie between its bytes with the least and with the greatest scale.

@@ -12,16 +12,12 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecu
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::{Column, LikeExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::scalar::Function;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::TreeWalk;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Functions that may be computed for rows that do not need them.
-const CHEAP: &str = "int_add int_sub int_mul int_div int_mod int_neg float_add float_sub float_mul float_div numeric_add numeric_sub
-    numeric_mul numeric_div numeric_neg abs round floor ceil greatest_number least_number trim_scale cast_numeric cast_decimal cast_float8
-    cast_int4 cast_int8 cast_date cast_timestamp extract date_part date_diff date_add_days time_add time_sub time_diff interval_key";
 /// After so many batches in a row that a kernel has declined, it gets no more.
 const DECLINED_MAX: usize = 2;
 /// Formulas within the operands of formulas.
@@ -71,9 +67,7 @@ fn with_kernels(expr: &Expr, given: &Schema, depth: usize) -> Expr {
 
 fn is_cheap(expr: &Expr) -> bool {
     let is_costly = |part: &Expr| match part.downcast_ref::<ScalarFunctionExpr>() {
-        Some(call) => {
-            !call.fun().inner().is::<Function>() || CHEAP.split_ascii_whitespace().all(|it| it != call.name())
-        }
+        Some(call) => !ScalarKind::of(call.fun()).has(ScalarProperty::Cheap),
         None if let Some(of_entries) = part.downcast_ref::<OfEntries>() => !is_cheap(&of_entries.expr),
         None if let Some(of_times) = steps::original(part) => !is_cheap(of_times),
         None => part.is::<LikeExpr>(),

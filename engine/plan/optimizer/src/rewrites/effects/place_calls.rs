@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
     Case, Expr, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Values, Volatility, ident, lit, scalar_subquery,
 };
 use functions::internal::column_type::typed_like;
-use functions::sequences::is_of_sequences;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::host::{HostFunction, calls_session, is_called};
 use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node, has_part};
 use std::collections::HashMap;
@@ -36,7 +36,7 @@ pub fn place_calls(plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> 
 }
 
 pub(super) fn uses_sequence(expr: &Expr) -> bool {
-    has_part(expr, |part| matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name())))
+    has_part(expr, |part| ScalarKind::called_by(part).has(ScalarProperty::UsesSequence))
 }
 
 /// Whether it must not be computed while the statement is planned.

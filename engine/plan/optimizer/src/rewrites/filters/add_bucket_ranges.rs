@@ -11,9 +11,10 @@ use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
-use functions::casts::cast::{TIME_CASTS, convert_scalar};
+use functions::casts::cast::convert_scalar;
 use functions::scalar::{session_now, session_zone};
 use functions::time::bucket_ranges::{implied_range, plain_call};
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::{PlanWalk, replace_up};
 use types::Zone;
 
@@ -32,7 +33,7 @@ pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<Lo
 
 fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {
     let Expr::BinaryExpr(comparison) = condition else { return None };
-    let is_bucket = |expr: &Expr| matches!(expr, Expr::ScalarFunction(call) if call.name() == "time_bucket");
+    let is_bucket = |expr: &Expr| ScalarKind::called_by(expr) == ScalarKind::TimeBucket;
     let (bucket, op, bound) = match (comparison.left.as_ref(), comparison.right.as_ref()) {
         (bucket, bound) if is_bucket(bucket) => (bucket, comparison.op, bound),
         (bound, bucket) if is_bucket(bucket) => (bucket, comparison.op.swap()?, bound),
@@ -45,12 +46,11 @@ fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {
 
 /// The value of a parameter is a literal that may still be under a cast.
 fn with_casts_done(expr: &Expr, zone: Zone, now_us: i64) -> Result<Expr> {
+    let is_time_cast = |kind: ScalarKind| kind.has(ScalarProperty::CastsToTime) || kind == ScalarKind::CastInterval;
     replace_up(expr.clone(), |part| {
         let operand = match part {
             Expr::Cast(cast) => cast.expr.as_literal(),
-            Expr::ScalarFunction(call) if TIME_CASTS.contains(&call.name()) || call.name() == "cast_interval" => {
-                call.args[0].as_literal()
-            }
+            Expr::ScalarFunction(call) if is_time_cast(ScalarKind::of(&call.func)) => call.args[0].as_literal(),
             _ => None,
         };
         let Some(operand) = operand else { return Ok(None) };

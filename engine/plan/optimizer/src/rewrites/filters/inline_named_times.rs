@@ -10,14 +10,13 @@ use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, JoinType, Result};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Operator};
-use functions::time::gapfill::BUCKET;
+use functions::ScalarKind;
 use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node, has_part};
 
 /// `plan` has not been analyzed, and its constants have not become parameters.
 pub fn inline_named_times(plan: LogicalPlan) -> Result<LogicalPlan> {
     // Gap filling would take the constants for its bounds.
-    let fills_gaps =
-        |expr: &Expr| has_part(expr, |part| matches!(part, Expr::ScalarFunction(call) if call.name() == BUCKET));
+    let fills_gaps = |expr: &Expr| has_part(expr, |part| ScalarKind::called_by(part) == ScalarKind::TimeBucketGapfill);
     if !any_node(&plan, |node| matches!(node, LogicalPlan::EmptyRelation(_)))
         || any_node(&plan, |node| any_expr(node, fills_gaps))
     {

@@ -13,10 +13,10 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
 use functions::effects::Rewrite;
-use functions::scalar::Function;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::effects::may_with_sources;
 use semantics::plans::has_part;
-use semantics::security::{Barrier, Passing, SERIES_CONDITIONS};
+use semantics::security::{Barrier, Passing};
 use std::sync::Arc;
 
 pub fn pass_barriers(plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
@@ -45,7 +45,7 @@ fn is_leakproof(condition: &Expr) -> bool {
         Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
         Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
         Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
-        Expr::ScalarFunction(call) => call.func.inner().is::<Function>() && SERIES_CONDITIONS.contains(&call.name()),
+        Expr::ScalarFunction(call) => ScalarKind::of(&call.func).has(ScalarProperty::Leakproof),
         _ => false,
     };
     !has_part(condition, |part| !is_harmless(part))

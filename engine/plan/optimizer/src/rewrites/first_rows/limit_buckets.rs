@@ -12,7 +12,7 @@
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::{Column, Literal};
-use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr, ScalarFunctionExpr};
+use datafusion::physical_expr::{LexOrdering, PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode};
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::filter::FilterExec;
@@ -25,6 +25,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use exec::fragment::scan::{ChunkScan, FirstBuckets};
 use functions::effects::{Rewrite, may_physical};
 use functions::time::bucket_ranges::Buckets;
+use functions::{ScalarKind, physical_call};
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, replace_input, replace_physical_columns, replace_up};
 use std::sync::Arc;
@@ -135,8 +136,7 @@ fn through(expr: &Expr, wanted: FirstBuckets) -> Option<FirstBuckets> {
     if let Some(column) = expr.downcast_ref::<Column>() {
         return Some(FirstBuckets { time: column.index(), ..wanted });
     }
-    let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    let ("time_bucket", [width, time], 1) = (call.fun().name(), call.args(), wanted.width_us) else { return None };
+    let ((ScalarKind::TimeBucket, [width, time]), 1) = (physical_call(expr)?, wanted.width_us) else { return None };
     let width_us = Buckets::new(width.downcast_ref::<Literal>()?.value())?.width_us()?;
     Some(FirstBuckets { time: time.downcast_ref::<Column>()?.index(), width_us, ..wanted })
 }

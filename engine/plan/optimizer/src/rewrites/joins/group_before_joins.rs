@@ -28,6 +28,7 @@ use datafusion::logical_expr::expr::{AggregateFunction, Alias};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, Join, LogicalPlan, Projection, ident};
 use functions::effects::{Rewrite, may};
 use functions::scalar::cast_to;
+use functions::{ScalarKind, logical_call};
 use lowering::lower::numbered_name;
 use proto::test_mode::Threshold;
 use proto::{Shortcut, Shortcuts};
@@ -272,7 +273,7 @@ impl Lower<'_> {
 
     fn is_date(&self, expr: &Expr) -> bool {
         let is_time = |it: &Expr| self.is_own(it) && matches!(it.get_type(self.schema), Ok(DataType::Timestamp(..)));
-        matches!(built_in(expr), Some(("cast_date", [time])) if is_time(time))
+        matches!(logical_call(expr), Some((ScalarKind::CastDate, [time])) if is_time(time))
     }
 
     /// Makes keys of the input's columns that `expr` reads.
@@ -356,10 +357,4 @@ fn with_schema(plan: LogicalPlan, schema: &DFSchema) -> Result<LogicalPlan> {
     });
     let columns = columns.collect();
     Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(plan))?))
-}
-
-/// The name and the arguments of a call. A user's function may have the name of a built-in one.
-fn built_in(expr: &Expr) -> Option<(&str, &[Expr])> {
-    let Expr::ScalarFunction(call) = expr else { return None };
-    call.func.inner().is::<functions::scalar::Function>().then_some((call.name(), &call.args[..]))
 }

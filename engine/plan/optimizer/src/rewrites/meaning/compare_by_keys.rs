@@ -24,7 +24,7 @@ use functions::internal::column_type::typed_like;
 use functions::keys::canonical::{CANONICAL, has_intervals};
 use functions::keys::comparison::{Key, NUMERIC_KEY};
 use functions::types::{NUMERIC, TIMESTAMP, is_exact};
-use functions::{call, finite_field_type};
+use functions::{ScalarKind, ScalarProperty, call, computes_key, finite_field_type};
 use hyperfunctions::accuracy_of;
 use semantics::plans::{PlanWalk, TreeWalk, has_part};
 use std::sync::Arc;
@@ -46,14 +46,14 @@ fn key_of(expr: &Expr, schema: &DFSchema, choose: impl Fn(&PgType) -> Option<Key
     }
     let ty = type_of(&expr.to_field(schema).ok()?.1)?;
     let key = choose(&ty)?;
-    Some(applied(key.function, expr, key.type_argument(&ty).map(lit)))
+    Some(applied(key, expr, key.type_argument(&ty).map(lit)))
 }
 
 /// A key is its own key.
-fn applied(function: &str, expr: &Expr, argument: Option<Expr>) -> Expr {
+fn applied(key: Key, expr: &Expr, argument: Option<Expr>) -> Expr {
     match expr {
-        Expr::ScalarFunction(call) if call.name() == function => expr.clone(),
-        _ => call(function, [expr.clone()].into_iter().chain(argument).collect()),
+        Expr::ScalarFunction(call) if computes_key(&call.func, key) => expr.clone(),
+        _ => call(key.function, [expr.clone()].into_iter().chain(argument).collect()),
     }
 }
 
@@ -75,14 +75,19 @@ fn has_one_scale(expr: &Expr, schema: &DFSchema) -> bool {
     match expr {
         Expr::Literal(..) => true,
         Expr::Alias(alias) => has_one_scale(&alias.expr, schema),
-        Expr::ScalarFunction(call) if matches!(call.name(), "floor" | "ceil" | "round" | "trunc") => {
+        Expr::ScalarFunction(call) if ScalarKind::of(&call.func).has(ScalarProperty::Rounds) => {
             call.args.iter().skip(1).all(|places| matches!(places, Expr::Literal(..)))
         }
-        Expr::ScalarFunction(call) if matches!(call.name(), "numeric_add" | "numeric_sub" | "numeric_mul") => {
+        Expr::ScalarFunction(call)
+            if matches!(
+                ScalarKind::of(&call.func),
+                ScalarKind::NumericAdd | ScalarKind::NumericSub | ScalarKind::NumericMul
+            ) =>
+        {
             call.args.iter().all(|arg| has_one_scale(arg, schema))
         }
         Expr::ScalarFunction(call)
-            if call.name() == "extract"
+            if ScalarKind::of(&call.func) == ScalarKind::Extract
                 && let Some(field) = call.args[0].as_literal().and_then(|field| field.try_as_str()?)
                 && finite_field_type(field, &TIMESTAMP).is_some() =>
         {
@@ -93,7 +98,7 @@ fn has_one_scale(expr: &Expr, schema: &DFSchema) -> bool {
 }
 
 fn is_canonical(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if call.name() == CANONICAL)
+    ScalarKind::called_by(expr) == ScalarKind::CanonicalForm
 }
 
 /// Whether `expr` may hold `-0`.

@@ -12,22 +12,17 @@ use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 use datafusion::optimizer::OptimizerConfig;
-use functions::call;
 use functions::keys::canonical::CANONICAL;
+use functions::{ScalarKind, ScalarProperty, call};
 use semantics::plans::{PlanWalk, TreeWalk, any_expr};
-
-/// Common functions that give equal results for equal floats.
-#[rustfmt::skip]
-const KEEP_EQUALITY: &[&str] = &[
-    CANONICAL, "abs", "cast_float4", "cast_int2", "cast_int4", "cast_int8", "cast_numeric", "ceil", "coalesce", "float_add", "float_div",
-    "float_mul", "float_sub", "floor", "greatest", "least", "nullif", "power", "round", "sqrt", "trunc", "width_bucket",
-];
 
 /// Whether the expression may have unequal results for `0` and `-0` in one of its columns.
 pub fn may_show_sign(expr: &Expr, is_float: impl Fn(&Column) -> bool) -> bool {
     let visit = expr.apply(|part| {
         Ok(match part {
-            Expr::ScalarFunction(call) if KEEP_EQUALITY.contains(&call.name()) => TreeNodeRecursion::Continue,
+            Expr::ScalarFunction(call) if ScalarKind::of(&call.func).has(ScalarProperty::KeepsEquality) => {
+                TreeNodeRecursion::Continue
+            }
             Expr::ScalarFunction(_) if part.column_refs().into_iter().any(&is_float) => TreeNodeRecursion::Stop,
             Expr::ScalarFunction(_) => TreeNodeRecursion::Jump,
             _ => TreeNodeRecursion::Continue,

@@ -19,8 +19,8 @@ use datafusion::logical_expr::{
 };
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
-use functions::time::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
-use functions::{call, raise};
+use functions::time::gapfill::zone_and_range;
+use functions::{ScalarKind, call, raise};
 use proto::{Error, SqlState};
 use semantics::gapfill::filling::{Fill, How};
 use semantics::gapfill::node::{Bound, GapFill};
@@ -66,11 +66,11 @@ fn with_schema_anew(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 fn is_bucket(call: &ScalarFunction) -> bool {
-    call.name() == BUCKET
+    ScalarKind::of(&call.func) == ScalarKind::TimeBucketGapfill
 }
 
 fn is_marker(call: &ScalarFunction) -> bool {
-    matches!(call.name(), LOCF | INTERPOLATE)
+    matches!(ScalarKind::of(&call.func), ScalarKind::Locf | ScalarKind::Interpolate)
 }
 
 /// How many calls of a kind there are in `expr`.
@@ -310,7 +310,7 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
         ));
     }
     let options = &call.args[1..];
-    if marker == INTERPOLATE {
+    if ScalarKind::of(&call.func) == ScalarKind::Interpolate {
         if let Some(fill) = gap_fill(rows).filter(|_| !options.is_empty()) {
             return interpolated(&value, options, fill, input.schema(), wanted);
         }

@@ -6,9 +6,7 @@ use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, ScalarUDF, ident, when};
 use exec::parameter::placeholder::is_parameter;
-use functions::arrays::quantified::ANY;
-use functions::internal::column_type::COLUMN_TYPE;
-use functions::internal::subquery::OUTCOME;
+use functions::ScalarKind;
 use functions::scalar::Function;
 use semantics::host::HostFunction;
 use semantics::plans::TreeWalk;
@@ -38,7 +36,9 @@ impl<'a> Operands<'a> {
     pub fn origin(self, expr: &Expr, graph: &mut Graph) -> Origin {
         let values = match expr {
             Expr::Alias(alias) => return self.origin(&alias.expr, graph),
-            Expr::ScalarFunction(call) if call.name() == COLUMN_TYPE => return self.origin(&call.args[0], graph),
+            Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::ColumnType => {
+                return self.origin(&call.args[0], graph);
+            }
             Expr::Cast(cast)
                 if let Some((field, origin)) = self.operand(&cast.expr)
                     && keeps_values(field.data_type(), cast.field.data_type()) =>
@@ -50,10 +50,7 @@ impl<'a> Operands<'a> {
             _ => self.computed(expr),
         };
         let places = match expr {
-            Expr::ScalarFunction(call)
-                if let Some(form) = form_of(call.name(), &call.args)
-                    && is_built_in(&call.func) =>
-            {
+            Expr::ScalarFunction(call) if let Some(form) = form_of(kind_of(&call.func), &call.args) => {
                 let plain =
                     self.origin(&call.args[0], graph).places.into_iter().filter(|place| place.form == Form::Plain);
                 plain.map(|place| Place { form, ..place }).collect()
@@ -93,10 +90,10 @@ impl<'a> Operands<'a> {
             Expr::Like(like) if !like.negated && !like.case_insensitive && like.escape_char.is_none() => {
                 (&*like.expr, self.origin(&like.pattern, graph).values.map(Test::Like))
             }
-            Expr::ScalarFunction(call) if is_built_in(&call.func) => match (call.name(), &call.args[..]) {
-                ("regexp_is_match", [text, regex]) => (text, self.origin(regex, graph).values.map(Test::Regex)),
-                ("pg_table_is_visible", [oid]) => (oid, Some(Test::Visible)),
-                (ANY, [value, array, operator]) if text_of(operator) == Some("=") => {
+            Expr::ScalarFunction(call) => match (kind_of(&call.func), &call.args[..]) {
+                (ScalarKind::RegexpIsMatch, [text, regex]) => (text, self.origin(regex, graph).values.map(Test::Regex)),
+                (ScalarKind::PgTableIsVisible, [oid]) => (oid, Some(Test::Visible)),
+                (ScalarKind::CompareAny, [value, array, operator]) if text_of(operator) == Some("=") => {
                     let arrays = self.origin(array, graph).values;
                     (value, arrays.map(|arrays| Test::Among(graph.add(Source::Elements(arrays)))))
                 }
@@ -140,7 +137,7 @@ impl<'a> Operands<'a> {
                 Some((Arc::clone(plan.schema().field(0)), origin))
             }
             // The origin of an outcome is that of the value in it.
-            Expr::ScalarFunction(call) if call.name() == OUTCOME => {
+            Expr::ScalarFunction(call) if ScalarKind::of(&call.func) == ScalarKind::SubqueryOutcome => {
                 Some((expr.to_field(&DFSchema::empty()).ok()?.1, self.operand(&call.args[0])?.1))
             }
             _ => None,
@@ -186,10 +183,15 @@ pub(crate) fn not_in(value: &Origin, listed: &Origin, graph: &mut Graph) -> Vec<
     clauses.collect()
 }
 
-fn form_of(function: &str, args: &[Expr]) -> Option<Form> {
+/// As [`ScalarKind::of`], but it also knows the functions that the coordinator computes from the catalog.
+fn kind_of(function: &ScalarUDF) -> ScalarKind {
+    HostFunction::of(function).map_or_else(|| ScalarKind::of(function), HostFunction::kind)
+}
+
+fn form_of(function: ScalarKind, args: &[Expr]) -> Option<Form> {
     match (function, args) {
-        ("quote_ident", _) => Some(Form::Quoted),
-        ("object_name", [_, Expr::Literal(ScalarValue::UInt32(ty), _)]) => ty.map(Form::Printed),
+        (ScalarKind::QuoteIdent, _) => Some(Form::Quoted),
+        (ScalarKind::ObjectName, [_, Expr::Literal(ScalarValue::UInt32(ty), _)]) => ty.map(Form::Printed),
         _ => None,
     }
 }

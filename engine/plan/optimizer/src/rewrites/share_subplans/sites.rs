@@ -5,6 +5,7 @@ use aggregates::Kind;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{JoinType, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, TableScan};
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node};
 use semantics::security::is_barrier;
 use std::cmp::Reverse;
@@ -154,7 +155,7 @@ fn may_gain(place: &Place) -> bool {
 pub(crate) fn is_costly(condition: &Expr) -> bool {
     let found = condition.exists(|part| {
         Ok(match part {
-            Expr::ScalarFunction(call) => call.name().starts_with("regexp") || call.name().starts_with("json"),
+            Expr::ScalarFunction(call) => ScalarKind::of(&call.func).has(ScalarProperty::Costly),
             _ => matches!(part, Expr::Like(_) | Expr::SimilarTo(_)),
         })
     });

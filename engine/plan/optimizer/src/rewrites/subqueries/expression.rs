@@ -22,7 +22,7 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use functions::effects::Rewrite;
 use functions::options::shortcuts;
-use functions::raise;
+use functions::{ScalarKind, raise};
 use proto::budget::allowance;
 use proto::{Error, Shortcut};
 use semantics::host::calls_session;
@@ -145,7 +145,7 @@ impl<'a> Lifter<'a> {
                 Ok(Expr::BinaryExpr(BinaryExpr::new(Box::new(left), op, Box::new(right))))
             }
             Expr::Case(case) => self.case(case, place),
-            Expr::ScalarFunction(mut call) if call.func.name() == "coalesce" => {
+            Expr::ScalarFunction(mut call) if ScalarKind::of(&call.func) == ScalarKind::Coalesce => {
                 let (mut tried, mut args) = (Tried::default(), Vec::with_capacity(call.args.len()));
                 let last = call.args.iter().rposition(has);
                 for (at, arg) in call.args.into_iter().enumerate() {

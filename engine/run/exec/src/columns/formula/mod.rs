@@ -20,11 +20,11 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
-use functions::keys::comparison::NUMERIC_KEY;
 use functions::numbers::digits::with_scales;
+use functions::{ScalarKind, physical_call};
 use std::cmp::Ordering;
 use std::sync::Arc;
-use term::{Digits, Reader, built_in, is_numeric};
+use term::{Digits, Reader, is_numeric};
 use types::numeric::{FREE, Rounding};
 
 pub struct Formula {
@@ -45,8 +45,10 @@ impl Formula {
     /// For an operation on numerics, their comparison, or their cast to another number. Its values are those of `expr`.
     pub fn of(expr: &Expr, input: &Schema, operands: &Operands<'_>) -> Option<Formula> {
         let reader = Reader::new(input, operands);
-        let formula = match built_in(expr) {
-            Some(("cast_float8" | "cast_int4" | "cast_int8", [value])) if is_numeric(value, input) => {
+        let formula = match physical_call(expr) {
+            Some((ScalarKind::CastFloat8 | ScalarKind::CastInt4 | ScalarKind::CastInt8, [value]))
+                if is_numeric(value, input) =>
+            {
                 Formula { term: reader.term(value), last: Last::Typed(expr.data_type(input).ok()?) }
             }
             None if let Some(([left, right], order, is_wanted)) = comparison(expr, input) => {
@@ -93,8 +95,8 @@ fn comparison<'a>(expr: &'a Expr, input: &Schema) -> Option<([&'a Expr; 2], Orde
         Operator::Gt | Operator::LtEq => Ordering::Greater,
         _ => return None,
     };
-    let [left, right] = [both.left(), both.right()].map(|side| match built_in(side) {
-        Some((NUMERIC_KEY, [value])) => value,
+    let [left, right] = [both.left(), both.right()].map(|side| match physical_call(side) {
+        Some((ScalarKind::NumericKey, [value])) => value,
         _ => side,
     });
     let is_plain = left.is::<Column>() && right.is::<Literal>();

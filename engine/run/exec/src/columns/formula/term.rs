@@ -9,13 +9,10 @@ use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, CastExpr, Literal, NegativeExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
-use functions::numbers::float_digits::ROUND_FLOAT;
-use functions::numbers::greatest::{GREATEST, LEAST};
-use functions::scalar::Function;
 use functions::types::is_exact;
+use functions::{ScalarKind, physical_call};
 use std::cmp::Ordering;
 use types::numeric::{FREE, Numbers, Rounding, Word};
 
@@ -35,12 +32,6 @@ pub(crate) enum Term {
     Rounded(Box<Term>, u16, Rounding, Option<u8>),
     RoundedFloats(Operand, u16),
     Choice(Branches<Term>),
-}
-
-/// The name and the arguments of a call. A user's function may have the same name.
-pub(super) fn built_in(expr: &Expr) -> Option<(&str, &[Expr])> {
-    let call = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.fun().inner().is::<Function>())?;
-    Some((call.name(), call.args()))
 }
 
 pub(super) fn is_numeric(expr: &Expr, input: &Schema) -> bool {
@@ -75,14 +66,15 @@ impl<'a> Reader<'a> {
 
     /// `None` unless the result is a numeric, and its last step has a loop. It declines before it reads an operand.
     pub fn operation(self, expr: &Expr) -> Option<Term> {
-        let name = match expr.downcast_ref::<BinaryExpr>().map(BinaryExpr::op) {
-            Some(Operator::Plus) => "numeric_add",
-            Some(Operator::Minus) => "numeric_sub",
-            Some(Operator::Multiply) => "numeric_mul",
-            None if expr.is::<NegativeExpr>() => "numeric_neg",
-            None if expr.is::<CastExpr>() => "cast_decimal",
-            None if expr.is::<CaseExpr>() => "case",
-            _ => built_in(expr)?.0,
+        // DataFusion's own operators count as the functions that compute the same. A CASE is left to the last arm below.
+        let kind = match expr.downcast_ref::<BinaryExpr>().map(BinaryExpr::op) {
+            Some(Operator::Plus) => ScalarKind::NumericAdd,
+            Some(Operator::Minus) => ScalarKind::NumericSub,
+            Some(Operator::Multiply) => ScalarKind::NumericMul,
+            None if expr.is::<NegativeExpr>() => ScalarKind::NumericNeg,
+            None if expr.is::<CastExpr>() => ScalarKind::CastDecimal,
+            None if expr.is::<CaseExpr>() => ScalarKind::Unknown,
+            _ => physical_call(expr)?.0,
         };
         let args = (self.depth < DEPTH_MAX && is_numeric(expr, self.input)).then(|| expr.children())?;
         let below = Reader { depth: self.depth + 1, ..self };
@@ -94,26 +86,28 @@ impl<'a> Reader<'a> {
             Some(_) => None,
         };
         let rounded = |rounding| places.and_then(|places| Some(Term::Rounded(first()?, places, rounding, None)));
-        Some(match name {
-            "numeric_add" => Term::Binary(Operator::Plus, both()?),
-            "numeric_sub" => Term::Binary(Operator::Minus, both()?),
-            "numeric_mul" => Term::Binary(Operator::Multiply, both()?),
-            "numeric_div" => Term::Binary(Operator::Divide, both()?),
-            "numeric_neg" => {
+        Some(match kind {
+            ScalarKind::NumericAdd => Term::Binary(Operator::Plus, both()?),
+            ScalarKind::NumericSub => Term::Binary(Operator::Minus, both()?),
+            ScalarKind::NumericMul => Term::Binary(Operator::Multiply, both()?),
+            ScalarKind::NumericDiv => Term::Binary(Operator::Divide, both()?),
+            ScalarKind::NumericNeg => {
                 Term::Binary(Operator::Multiply, Box::new([*first()?, Term::Constant(Word { digits: -1, scale: 0 })]))
             }
-            GREATEST => Term::Extreme(Ordering::Greater, both()?),
-            LEAST => Term::Extreme(Ordering::Less, both()?),
-            "abs" => Term::Absolute(first()?),
-            "cast_numeric" => *first()?,
-            "cast_decimal" if let Ok(DataType::Decimal128(precision, scale @ ..=18)) = expr.data_type(self.input) => {
+            ScalarKind::GreatestNumber => Term::Extreme(Ordering::Greater, both()?),
+            ScalarKind::LeastNumber => Term::Extreme(Ordering::Less, both()?),
+            ScalarKind::Abs => Term::Absolute(first()?),
+            ScalarKind::CastNumeric => *first()?,
+            ScalarKind::CastDecimal
+                if let Ok(DataType::Decimal128(precision, scale @ ..=18)) = expr.data_type(self.input) =>
+            {
                 Term::Rounded(first()?, scale as u16, Rounding::HalfAway, Some(precision))
             }
-            "round" => rounded(Rounding::HalfAway)?,
-            "trunc" => rounded(Rounding::Zero)?,
-            "ceil" => rounded(Rounding::Up)?,
-            "floor" => rounded(Rounding::Down)?,
-            ROUND_FLOAT => places.map(|places| Term::RoundedFloats(self.operands.of(args[0]), places))?,
+            ScalarKind::Round => rounded(Rounding::HalfAway)?,
+            ScalarKind::Trunc => rounded(Rounding::Zero)?,
+            ScalarKind::Ceil => rounded(Rounding::Up)?,
+            ScalarKind::Floor => rounded(Rounding::Down)?,
+            ScalarKind::RoundFloat => places.map(|places| Term::RoundedFloats(self.operands.of(args[0]), places))?,
             _ => below.choice(expr)?,
         })
     }

@@ -1,7 +1,7 @@
 //! Joins of shapes. A relation or a distance implies that the boxes of both sides overlap. From south to north, that gives the index
 //! two inequalities to search by. It compares the other axes before any pair of shapes is copied.
 
-use super::operand::{built_in, of_one_side};
+use super::operand::of_one_side;
 use crate::joins::definition::{Expr, LEFT};
 use arrow::array::{ArrayRef, AsArray, Float32Array};
 use arrow::datatypes::Float32Type;
@@ -9,7 +9,8 @@ use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, lit};
 use datafusion::physical_plan::joins::utils::JoinFilter;
-use functions::extensions::postgis::bounds::{Closeness, Ends, closeness};
+use functions::extensions::postgis::bounds::Ends;
+use functions::{ScalarKind, ScalarProperty};
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
 
@@ -20,17 +21,20 @@ pub(super) fn implied(part: &Expr, filter: &JoinFilter) -> Option<[Expr; 2]> {
         Some(both) if matches!(both.op(), Operator::Gt | Operator::GtEq) => (both.right(), Some(both.left())),
         _ => (part, None),
     };
-    let (call, zero) = (built_in(call)?, lit(0.0_f64));
-    let (margin, function) = match (closeness(call.name())?, limit) {
-        ((Closeness::Meet, function), None) => (&zero, function),
-        ((Closeness::Within, function), None) => (&call.args()[2], function),
-        ((Closeness::Distance, function), Some(limit)) => (limit, function),
+    let (call, zero) = (call.downcast_ref::<ScalarFunctionExpr>()?, lit(0.0_f64));
+    let kind = ScalarKind::of(call.fun());
+    let margin = match limit {
+        None if kind.has(ScalarProperty::BoxesOverlap) => &zero,
+        None if kind.has(ScalarProperty::WithinDistance) => &call.args()[2],
+        Some(limit) if kind.has(ScalarProperty::Distance) => limit,
         _ => return None,
     };
+    let box_function = if kind.has(ScalarProperty::OnEarth) { ScalarKind::SphericalBox } else { ScalarKind::PlanarBox };
     let around = |at: usize, margin: &Expr| {
         let (args, config) =
             (vec![Arc::clone(&call.args()[at]), Arc::clone(margin)], Arc::new(call.config_options().clone()));
-        let ends = ScalarFunctionExpr::try_new(Arc::clone(FUNCTIONS.scalar(function)?), args, filter.schema(), config);
+        let function = Arc::clone(FUNCTIONS.scalar(box_function.name())?);
+        let ends = ScalarFunctionExpr::try_new(function, args, filter.schema(), config);
         of_one_side(&(Arc::new(ends.ok()?) as Expr), filter)
     };
     // The distance may be a column of either side.

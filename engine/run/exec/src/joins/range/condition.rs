@@ -1,7 +1,7 @@
 //! Finds the inequalities between the two sides in the condition of a join.
 
 use super::boxes;
-use super::operand::{built_in, of_one_side};
+use super::operand::of_one_side;
 use crate::fragment::shards::column;
 use crate::joins::definition::{Expr, JoinDef, LEFT, RIGHT};
 use arrow::datatypes::DataType;
@@ -11,7 +11,7 @@ use datafusion::physical_expr::expressions::{BinaryExpr, CaseExpr, Literal};
 use datafusion::physical_expr::{ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::joins::utils::JoinFilter;
-use functions::internal::first_of_group::NEAREST_MATCHES;
+use functions::ScalarKind;
 use lowering::in_turn::unguarded;
 use semantics::registry::FUNCTIONS;
 use std::sync::Arc;
@@ -85,7 +85,9 @@ impl JoinDef {
     pub(super) fn nearest(&self, inequalities: &[Inequality]) -> Option<Nearest> {
         let filter = self.filter.as_ref().filter(|_| self.gives_pairs())?;
         split_conjunction(filter.expression()).into_iter().enumerate().find_map(|(conjunct, part)| {
-            let call = built_in(unguarded(part)).filter(|call| call.name() == NEAREST_MATCHES)?;
+            let call = unguarded(part)
+                .downcast_ref::<ScalarFunctionExpr>()
+                .filter(|call| ScalarKind::of(call.fun()) == ScalarKind::NearestMatches)?;
             let constant = |at: usize| Some(call.args().get(at)?.downcast_ref::<Literal>()?.value());
             let (ScalarValue::Boolean(Some(is_descending)), ScalarValue::Int64(Some(limit))) =
                 (constant(1)?, constant(2)?.cast_to(&DataType::Int64).ok()?)
@@ -131,7 +133,7 @@ pub(super) fn chosen(all: &[Inequality], first: Option<usize>) -> Vec<Inequality
 }
 
 fn implied(part: &Expr, conjunct: Option<usize>, filter: &JoinFilter) -> Vec<Inequality> {
-    if let Some([[start, end], [other_start, other_end]]) = built_in(part).and_then(|call| overlapping(call, filter)) {
+    if let Some([[start, end], [other_start, other_end]]) = overlapping(part, filter) {
         let both = [Inequality::new(&start, &other_end, filter), Inequality::new(&other_start, &end, filter)];
         return both.into_iter().flatten().collect();
     }
@@ -158,15 +160,17 @@ fn unless(exception: &Expr, rule: &Expr, filter: &JoinFilter) -> Option<Vec<Ineq
     Some(vec![found])
 }
 
-/// The ends of two closed intervals that overlap if the call is true. An end that is open or unknown is NULL.
-fn overlapping(call: &ScalarFunctionExpr, filter: &JoinFilter) -> Option<[[Expr; 2]; 2]> {
+/// The ends of two closed intervals that overlap if `part` of the condition is true. An end that is open or unknown is NULL.
+fn overlapping(part: &Expr, filter: &JoinFilter) -> Option<[[Expr; 2]; 2]> {
+    let call = part.downcast_ref::<ScalarFunctionExpr>()?;
     let (schema, args) = (filter.schema(), call.args());
     let of_range = |range: &Expr| {
-        let [lower, upper] = ["range_lower", "range_upper"].map(|name| {
+        let [lower, upper] = [ScalarKind::RangeLower, ScalarKind::RangeUpper].map(|kind| {
             // The further arguments describe the type of the range.
             let args = [range].into_iter().chain(&args[2..]).cloned().collect();
             let config = Arc::new(call.config_options().clone());
-            let end = ScalarFunctionExpr::try_new(Arc::clone(FUNCTIONS.scalar(name)?), args, schema, config).ok()?;
+            let end =
+                ScalarFunctionExpr::try_new(Arc::clone(FUNCTIONS.scalar(kind.name())?), args, schema, config).ok()?;
             is_whole(end.return_type()).then(|| Arc::new(end) as Expr)
         });
         Some([lower?, upper?])
@@ -180,10 +184,10 @@ fn overlapping(call: &ScalarFunctionExpr, filter: &JoinFilter) -> Option<[[Expr;
         };
         (a.data_type(schema).ok()? == b.data_type(schema).ok()?).then_some([end(a, b)?, end(b, a)?])
     };
-    match (call.name(), args) {
-        ("range_contains_elem", [range, point, ..]) => Some([of_range(range)?, [point, point].map(Arc::clone)]),
-        ("range_overlaps" | "range_contains", [a, b, ..]) => Some([of_range(a)?, of_range(b)?]),
-        ("overlaps", [a, b, c, d]) => Some([of_period(a, b)?, of_period(c, d)?]),
+    match (ScalarKind::of(call.fun()), args) {
+        (ScalarKind::RangeContainsElem, [range, point, ..]) => Some([of_range(range)?, [point, point].map(Arc::clone)]),
+        (ScalarKind::RangeOverlaps | ScalarKind::RangeContains, [a, b, ..]) => Some([of_range(a)?, of_range(b)?]),
+        (ScalarKind::Overlaps, [a, b, c, d]) => Some([of_period(a, b)?, of_period(c, d)?]),
         _ => None,
     }
 }

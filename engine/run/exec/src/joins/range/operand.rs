@@ -1,18 +1,11 @@
-//! What an operand in the condition of a join calls and reads.
+//! What an operand in the condition of a join reads.
 
 use crate::joins::definition::{Expr, LEFT, RIGHT};
 use datafusion::common::JoinSide;
-use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::joins::utils::JoinFilter;
 use semantics::plans::replace_physical_columns;
 use std::sync::Arc;
-
-/// A user's function may have the name of a built-in one.
-pub(super) fn built_in(expr: &Expr) -> Option<&ScalarFunctionExpr> {
-    let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    call.fun().inner().is::<functions::scalar::Function>().then_some(call)
-}
 
 /// The only side that a part of `filter` reads, and the same expression over the rows of that side.
 pub(super) fn of_one_side(expr: &Expr, filter: &JoinFilter) -> Option<(usize, Expr)> {

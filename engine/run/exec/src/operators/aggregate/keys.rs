@@ -15,6 +15,7 @@ use arrow::datatypes::{
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::ScalarKind;
 use functions::error::raise;
 use functions::time::bucket_ranges::Buckets;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ impl Keys {
 
 fn bucket(expr: &Arc<dyn PhysicalExpr>, input: &Schema) -> Option<Key> {
     let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-    let ("time_bucket", [width, time]) = (call.fun().name(), call.args()) else { return None };
+    let (ScalarKind::TimeBucket, [width, time]) = (ScalarKind::of(call.fun()), call.args()) else { return None };
     let buckets = Buckets::new(width.downcast_ref::<Literal>()?.value())?;
     let data_type = time.data_type(input).ok()?;
     let timestamps = matches!(data_type, DataType::Timestamp(TimeUnit::Microsecond, _));

@@ -13,7 +13,8 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use functions::internal::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
+use functions::ScalarKind;
+use functions::internal::first_of_group::BEFORE_KEYS;
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;
@@ -37,7 +38,9 @@ pub(crate) struct FirstOfGroup {
 impl FirstOfGroup {
     /// In place of a call that says so; `None` when there is nothing to be gained.
     pub(crate) fn of(condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
-        let call = condition.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == FIRST_OF_GROUP)?;
+        let call = condition
+            .downcast_ref::<ScalarFunctionExpr>()
+            .filter(|call| ScalarKind::of(call.fun()) == ScalarKind::FirstOfGroup)?;
         let value = |at: usize| Some(call.args().get(at)?.downcast_ref::<Literal>()?.value().clone());
         let text = |at| match value(at)? {
             ScalarValue::Utf8(text) => text,

@@ -8,8 +8,8 @@ use arrow::array::{Array, StringArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::contains;
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::Column;
+use functions::{ScalarKind, physical_call};
 use std::cmp::Reverse;
 use types::JsonbPart;
 
@@ -27,15 +27,16 @@ impl JsonSubstrings {
     pub(super) fn of(condition: &Expr) -> Option<JsonSubstrings> {
         let mut lists = Vec::new();
         for term in operands(condition, Operator::Or) {
-            if let Some((whole, part)) = call_with_text(term, "jsonb_contains") {
+            if let Some((whole, part)) = call_with_text(term, ScalarKind::JsonbContains) {
                 is_part_of_column(whole).then_some(())?;
                 lists.push(longest_values(part));
-            } else if let Some((whole, name)) = call_with_text(term, "jsonb_exists") {
+            } else if let Some((whole, name)) = call_with_text(term, ScalarKind::JsonbExists) {
                 is_part_of_column(whole).then_some(())?;
                 lists.push(vec![as_written(name)?]);
             } else {
                 let (value, items) = equated(term)?;
-                is_part_of_column(document_of(value, ["jsonb_get_text", "jsonb_get_path_text"])?).then_some(())?;
+                is_part_of_column(document_of(value, [ScalarKind::JsonbGetText, ScalarKind::JsonbGetPathText])?)
+                    .then_some(())?;
                 for item in items {
                     lists.push(vec![as_written(text(item)?)?]);
                 }
@@ -60,12 +61,14 @@ impl JsonSubstrings {
 }
 
 fn is_part_of_column(value: &Expr) -> bool {
-    value.is::<Column>() || document_of(value, ["jsonb_get", "jsonb_get_path"]).is_some_and(is_part_of_column)
+    value.is::<Column>()
+        || document_of(value, [ScalarKind::JsonbGet, ScalarKind::JsonbGetPath]).is_some_and(is_part_of_column)
 }
 
 /// The first argument of a call of one of the functions.
-fn document_of<'a>(value: &'a Expr, functions: [&str; 2]) -> Option<&'a Expr> {
-    value.downcast_ref::<ScalarFunctionExpr>().filter(|call| functions.contains(&call.name()))?.args().first()
+fn document_of(value: &Expr, kinds: [ScalarKind; 2]) -> Option<&Expr> {
+    let (kind, args) = physical_call(value)?;
+    args.first().filter(|_| kinds.contains(&kind))
 }
 
 /// `None` if a document would have the text with escapes.

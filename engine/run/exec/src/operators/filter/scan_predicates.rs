@@ -20,16 +20,14 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_plan::projection::ProjectionExec;
-use functions::internal::first_of_group::FIRST_OF_GROUP;
 use functions::internal::in_set::InSet;
-use functions::text::padding::WITHOUT_BLANKS;
+use functions::{ScalarKind, physical_call};
 use lowering::routine::RoutineFunction;
 use proto::{
     ColumnId, ColumnPredicate, JsonCondition, LabelCondition, LexemeCondition, PredicateKind, Scalar, SeriesSelector,
     TextCondition, ValueTest,
 };
 use samples::Compiled;
-use samples::conditions::KEY_MATCHES;
 use semantics::plans::{Plan, TreeWalk, over_single_column, replace_input, replace_physical_columns};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -184,7 +182,7 @@ impl Condition {
         }
         let alone = over_single_column(expr);
         let schema = Arc::new(Schema::new(vec![field.clone().with_nullable(true)]));
-        let selector = call_with_text(expr, KEY_MATCHES).filter(|(key, _)| key.is::<Column>());
+        let selector = call_with_text(expr, ScalarKind::SeriesMatches).filter(|(key, _)| key.is::<Column>());
         let selector = selector.and_then(|(_, selection)| Compiled::of(selection).ok());
         let condition = Condition {
             is_alone,
@@ -208,7 +206,9 @@ pub(crate) fn needs_filter(part: &Expr) -> bool {
     part.is_volatile_node()
         || part.is::<DynamicFilterPhysicalExpr>()
         || (part.children().is_empty() && !is_operand(part))
-        || call.is_some_and(|call| call.name() == FIRST_OF_GROUP || RoutineFunction::program_of(call.fun()).is_some())
+        || call.is_some_and(|call| {
+            ScalarKind::of(call.fun()) == ScalarKind::FirstOfGroup || RoutineFunction::program_of(call.fun()).is_some()
+        })
 }
 
 impl ValueTest for Condition {
@@ -250,7 +250,7 @@ impl ValueTest for Condition {
     fn selector(&self) -> Option<SeriesSelector<'_>> {
         let compiled = self.selector.as_ref()?;
         Some(SeriesSelector {
-            text: call_with_text(&self.expr, KEY_MATCHES)?.1,
+            text: call_with_text(&self.expr, ScalarKind::SeriesMatches)?.1,
             has_one_metric: compiled.metrics().is_some_and(|names| names.len() == 1),
             is_listing: self.is_alone && compiled.is_listing(),
         })
@@ -278,9 +278,8 @@ pub(super) fn text(expr: &Expr) -> Option<&str> {
 }
 
 /// The arguments of `function(value, 'text')`.
-pub(super) fn call_with_text<'a>(expr: &'a Expr, function: &str) -> Option<(&'a Expr, &'a str)> {
-    let [value, constant] = expr.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == function)?.args()
-    else {
+pub(super) fn call_with_text(expr: &Expr, function: ScalarKind) -> Option<(&Expr, &str)> {
+    let (_, [value, constant]) = physical_call(expr).filter(|(kind, _)| *kind == function)? else {
         return None;
     };
     Some((value, text(constant)?))
@@ -296,7 +295,7 @@ fn prefix(part: &Expr) -> Option<String> {
             other => Some(other),
         });
         (like.expr(), literal.collect::<String>())
-    } else if let Some((value, pattern)) = call_with_text(part, "regexp_is_match") {
+    } else if let Some((value, pattern)) = call_with_text(part, ScalarKind::RegexpIsMatch) {
         let pattern = pattern.strip_prefix('^').filter(|pattern| !pattern.contains('|'))?;
         let mut literal =
             pattern.chars().take_while(|c| c.is_alphanumeric() || "_-/:".contains(*c)).collect::<String>();
@@ -304,10 +303,10 @@ fn prefix(part: &Expr) -> Option<String> {
         literal.pop();
         (value, literal)
     } else if let Some(equal) = part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq) {
-        let trimmed = equal.left().downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == WITHOUT_BLANKS)?;
-        (&trimmed.args()[0], text(equal.right())?.to_owned())
+        let (ScalarKind::WithoutBlanks, [padded, ..]) = physical_call(equal.left())? else { return None };
+        (padded, text(equal.right())?.to_owned())
     } else {
-        call_with_text(part, "starts_with").map(|(value, prefix)| (value, prefix.to_owned()))?
+        call_with_text(part, ScalarKind::StartsWith).map(|(value, prefix)| (value, prefix.to_owned()))?
     };
     value.is::<Column>().then_some(prefix)
 }
@@ -320,7 +319,7 @@ fn starting_with(prefix: String) -> Option<PredicateKind> {
 }
 
 fn json(part: &Expr) -> Option<JsonCondition> {
-    if let Some((whole, document)) = call_with_text(part, "jsonb_contains") {
+    if let Some((whole, document)) = call_with_text(part, ScalarKind::JsonbContains) {
         return whole.is::<Column>().then(|| JsonCondition::Contains(document.to_owned()));
     }
     if let Some(either) =
@@ -333,13 +332,13 @@ fn json(part: &Expr) -> Option<JsonCondition> {
     }
     let (member, items) = equated(part)?;
     let texts = items.iter().map(|item| text(item).map(str::to_owned)).collect::<Option<Vec<_>>>()?;
-    Some(JsonCondition::Member { path: path(member, "jsonb_get_text")?, texts })
+    Some(JsonCondition::Member { path: path(member, ScalarKind::JsonbGetText)?, texts })
 }
 
 /// The names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
-fn path(expr: &Expr, function: &str) -> Option<Vec<String>> {
+fn path(expr: &Expr, function: ScalarKind) -> Option<Vec<String>> {
     let (whole, name) = call_with_text(expr, function)?;
-    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, "jsonb_get")? };
+    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, ScalarKind::JsonbGet)? };
     names.push(name.to_owned());
     Some(names)
 }

@@ -2,9 +2,8 @@
 
 use super::scan_predicates::{Expr, call_with_text, equated, operands, text};
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{Column, LikeExpr};
-use functions::internal::column_type::COLUMN_TYPE;
+use functions::{ScalarKind, ScalarProperty, physical_call};
 use proto::TextCondition;
 
 /// `condition` reads one column.
@@ -14,7 +13,7 @@ pub(super) fn of(condition: &Expr) -> Option<TextCondition> {
         let value = if let Some(like) = term.downcast_ref::<LikeExpr>() {
             found.patterns.push(pieces(text(like.pattern()).filter(|_| !like.negated() && !like.case_insensitive())?));
             like.expr()
-        } else if let Some((value, prefix)) = call_with_text(term, "starts_with") {
+        } else if let Some((value, prefix)) = call_with_text(term, ScalarKind::StartsWith) {
             found.patterns.push(vec![prefix.to_owned()]);
             value
         } else {
@@ -28,13 +27,10 @@ pub(super) fn of(condition: &Expr) -> Option<TextCondition> {
 }
 
 fn is_column_in_some_case(value: &Expr) -> bool {
-    value.downcast_ref::<ScalarFunctionExpr>().map_or_else(
-        || value.is::<Column>(),
-        |call| {
-            ["lower", "upper", "ascii_lower", COLUMN_TYPE].contains(&call.name())
-                && is_column_in_some_case(&call.args()[0])
-        },
-    )
+    match physical_call(value) {
+        Some((kind, args)) => kind.has(ScalarProperty::KeepsLetters) && is_column_in_some_case(&args[0]),
+        None => value.is::<Column>(),
+    }
 }
 
 /// What stands between the wildcards.

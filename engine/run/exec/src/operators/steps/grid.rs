@@ -12,7 +12,7 @@ use datafusion::common::ScalarValue;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use functions::scalar::session_zone;
-use functions::{field_resolution_us, template_resolution_us};
+use functions::{ScalarKind, ScalarProperty, field_resolution_us, physical_call, template_resolution_us};
 use std::sync::Arc;
 use types::bucket::ORIGIN_US;
 use types::calendar::{US_PER_DAY, US_PER_SECOND};
@@ -113,17 +113,17 @@ impl Search<'_> {
 
     fn calendar_call(&mut self, expr: &Expr) -> Option<Grid> {
         let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-        let (time, width_us, origin_us, zone) = match (call.name(), call.args()) {
-            ("cast_date", [time]) => (time, US_PER_DAY, 0, None),
-            ("extract" | "date_part" | "date_trunc", [field, time]) => {
+        let (time, width_us, origin_us, zone) = match (ScalarKind::of(call.fun()), call.args()) {
+            (ScalarKind::CastDate, [time]) => (time, US_PER_DAY, 0, None),
+            (ScalarKind::Extract | ScalarKind::DatePart | ScalarKind::DateTrunc, [field, time]) => {
                 (time, field_resolution_us(text(field)?)?, 0, None)
             }
-            ("date_trunc", [field, time, zone]) => {
+            (ScalarKind::DateTrunc, [field, time, zone]) => {
                 (time, field_resolution_us(text(field)?)?, 0, Some(named_zone(zone)?))
             }
-            ("to_char", [time, template]) => (time, template_resolution_us(text(template)?)?, 0, None),
-            ("time_bucket", [width, time]) => (time, bucket_us(width)?, ORIGIN_US, Some(Zone::UTC)),
-            ("time_bucket" | "date_bin", [width, time, third]) => match constant(third)? {
+            (ScalarKind::ToChar, [time, template]) => (time, template_resolution_us(text(template)?)?, 0, None),
+            (ScalarKind::TimeBucket, [width, time]) => (time, bucket_us(width)?, ORIGIN_US, Some(Zone::UTC)),
+            (ScalarKind::TimeBucket | ScalarKind::DateBin, [width, time, third]) => match constant(third)? {
                 ScalarValue::TimestampMicrosecond(origin, _) => (time, bucket_us(width)?, (*origin)?, Some(Zone::UTC)),
                 _ => (time, bucket_us(width)?, ORIGIN_US, Some(named_zone(third)?)),
             },
@@ -142,43 +142,50 @@ impl Search<'_> {
 
     fn rounding_call(&mut self, expr: &Expr) -> Option<Grid> {
         // Only integers qualify: equal numerics could differ in their scales.
-        let name = expr.downcast_ref::<ScalarFunctionExpr>()?.name();
-        let rounds = matches!(name, "floor" | "trunc" | "ceil" | "round" | "cast_int4" | "cast_int8" | "int_div");
+        let (kind, _) = physical_call(expr)?;
+        let rounds = kind.has(ScalarProperty::Rounds)
+            || matches!(kind, ScalarKind::CastInt4 | ScalarKind::CastInt8 | ScalarKind::IntDiv);
         if rounds { self.rising(expr)?.grid } else { None }
     }
 
     fn rising(&mut self, expr: &Expr) -> Option<Rising> {
         self.visit()?;
-        let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-        if let ("extract" | "date_part", [field, time]) = (call.name(), call.args()) {
+        let (kind, args) = physical_call(expr)?;
+        if let (ScalarKind::Extract | ScalarKind::DatePart, [field, time]) = (kind, args) {
             text(field).filter(|field| field.eq_ignore_ascii_case("epoch"))?;
             return Some(Rising { unit_us: US_PER_SECOND, zero_us: self.timestamp(time)?.checked_neg()?, grid: None });
         }
-        let (inner, operand) = match call.args() {
-            [inner, ..] if call.name() == "cast_decimal" => return self.rising(inner),
+        let (inner, operand) = match args {
+            [inner, ..] if kind == ScalarKind::CastDecimal => return self.rising(inner),
             [inner] => (inner, None),
             [inner, operand] => (inner, Some(integer(operand)?)),
             _ => return None,
         };
         let inner = self.rising(inner)?;
         let Rising { unit_us, zero_us, .. } = inner;
-        Some(match (call.name(), operand) {
-            ("cast_float8" | "cast_numeric", None) => inner,
-            ("floor" | "trunc", None) => inner.rounded(0)?,
-            ("ceil", None) => inner.rounded(unit_us - 1)?,
-            ("round" | "cast_int4" | "cast_int8", None) if inner.grid.is_some_and(|grid| grid.width_us >= unit_us) => {
+        Some(match (kind, operand) {
+            (ScalarKind::CastFloat8 | ScalarKind::CastNumeric, None) => inner,
+            (ScalarKind::Floor | ScalarKind::Trunc, None) => inner.rounded(0)?,
+            (ScalarKind::Ceil, None) => inner.rounded(unit_us - 1)?,
+            (ScalarKind::Round | ScalarKind::CastInt4 | ScalarKind::CastInt8, None)
+                if inner.grid.is_some_and(|grid| grid.width_us >= unit_us) =>
+            {
                 inner
             }
-            ("round" | "cast_int4" | "cast_int8", None) => inner.rounded(unit_us / 2)?,
-            ("int_div", Some(by @ 1..)) => Rising { unit_us: unit_us.checked_mul(by)?, ..inner }.rounded(0)?,
-            ("numeric_div" | "float_div", Some(by @ 1..)) => Rising { unit_us: unit_us.checked_mul(by)?, ..inner },
-            ("numeric_mul" | "float_mul" | "int_mul", Some(by @ 1..)) if unit_us % by == 0 => {
+            (ScalarKind::Round | ScalarKind::CastInt4 | ScalarKind::CastInt8, None) => inner.rounded(unit_us / 2)?,
+            (ScalarKind::IntDiv, Some(by @ 1..)) => Rising { unit_us: unit_us.checked_mul(by)?, ..inner }.rounded(0)?,
+            (ScalarKind::NumericDiv | ScalarKind::FloatDiv, Some(by @ 1..)) => {
+                Rising { unit_us: unit_us.checked_mul(by)?, ..inner }
+            }
+            (ScalarKind::NumericMul | ScalarKind::FloatMul | ScalarKind::IntMul, Some(by @ 1..))
+                if unit_us % by == 0 =>
+            {
                 Rising { unit_us: unit_us / by, ..inner }
             }
-            ("numeric_add" | "float_add" | "int_add", Some(units)) => {
+            (ScalarKind::NumericAdd | ScalarKind::FloatAdd | ScalarKind::IntAdd, Some(units)) => {
                 Rising { zero_us: zero_us.checked_sub(units.checked_mul(unit_us)?)?, ..inner }
             }
-            ("numeric_sub" | "float_sub" | "int_sub", Some(units)) => {
+            (ScalarKind::NumericSub | ScalarKind::FloatSub | ScalarKind::IntSub, Some(units)) => {
                 Rising { zero_us: zero_us.checked_add(units.checked_mul(unit_us)?)?, ..inner }
             }
             _ => return None,
@@ -195,11 +202,13 @@ impl Search<'_> {
                 .then_some(0);
         }
         let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
-        let (time, zone) = match (call.name(), call.args()) {
-            ("time_add", [time, by]) => return self.timestamp(time)?.checked_add(duration_us(by)?),
-            ("time_sub", [time, by]) => return self.timestamp(time)?.checked_sub(duration_us(by)?),
-            ("timezone", [zone, time]) => (time, named_zone(zone)?),
-            ("cast_timestamp" | "cast_timestamptz", [time]) => (time, session_zone(call.config_options()).ok()?),
+        let (time, zone) = match (ScalarKind::of(call.fun()), call.args()) {
+            (ScalarKind::TimeAdd, [time, by]) => return self.timestamp(time)?.checked_add(duration_us(by)?),
+            (ScalarKind::TimeSub, [time, by]) => return self.timestamp(time)?.checked_sub(duration_us(by)?),
+            (ScalarKind::Timezone, [zone, time]) => (time, named_zone(zone)?),
+            (ScalarKind::CastTimestamp | ScalarKind::CastTimestamptz, [time]) => {
+                (time, session_zone(call.config_options()).ok()?)
+            }
             _ => return None,
         };
         let shift_us = self.timestamp(time)?;

@@ -7,6 +7,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, Sort};
 use definitions::Slices;
 use exec::widening::{Enough, SLICES_RATIO_MIN, Widening};
+use functions::ScalarKind;
 use functions::effects::{Rewrite, may};
 use semantics::plans::{TreeWalk, projected};
 use std::sync::Arc;
@@ -110,12 +111,11 @@ impl Guesser<'_> {
 fn bucketed<'a>(key: &'a Expr, input: &LogicalPlan, is_in_utc: bool) -> Option<&'a Expr> {
     match key {
         Expr::Alias(alias) => bucketed(&alias.expr, input, is_in_utc),
-        // A user's function with one of these names may not be moved.
         Expr::ScalarFunction(call) if may(Rewrite::Move, key, input.schema()) => {
-            match (call.name(), &call.args[..], is_in_utc) {
-                ("time_bucket", [_, time], _) | ("date_bin", [_, time, _], _) | ("date_trunc", [_, time], true) => {
-                    Some(time)
-                }
+            match (ScalarKind::of(&call.func), &call.args[..], is_in_utc) {
+                (ScalarKind::TimeBucket, [_, time], _)
+                | (ScalarKind::DateBin, [_, time, _], _)
+                | (ScalarKind::DateTrunc, [_, time], true) => Some(time),
                 _ => None,
             }
         }

@@ -9,6 +9,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, DFSchemaRef, JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, merge_schema, split_conjunction};
 use datafusion::logical_expr::{Expr, ExprSchemable, Join, LogicalPlan};
+use functions::{ScalarKind, ScalarProperty};
 use semantics::plans::{TreeWalk, filtered};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -217,7 +218,9 @@ fn parses_texts(plan: &LogicalPlan) -> bool {
     let is_text = |expr: &Expr| matches!(expr.get_type(&merge_schema(&plan.inputs())), Ok(DataType::Utf8));
     let parses = |part: &Expr| match part {
         Expr::Cast(cast) => is_text(&cast.expr),
-        Expr::ScalarFunction(call) => call.name().starts_with("cast_") && call.args.iter().any(is_text),
+        Expr::ScalarFunction(call) => {
+            ScalarKind::of(&call.func).has(ScalarProperty::Casts) && call.args.iter().any(is_text)
+        }
         _ => false,
     };
     matches!(plan, LogicalPlan::Join(_))

@@ -15,6 +15,7 @@ use datafusion::common::tree_node::{Transformed, TransformedResult};
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, Join, JoinConstraint, LogicalPlan, Operator, TableType, ident};
+use functions::ScalarKind;
 use functions::effects::Rewrite;
 use semantics::as_of;
 use semantics::plans::effects::{all_nodes, expr_may, node_may, plan_may};
@@ -124,8 +125,7 @@ impl<'a> Asking<'a> {
     /// The rows of `inner` that meet `conditions` with some outer row.
     fn asked(&self, inner: LogicalPlan, conditions: &[Expr]) -> Result<Option<LogicalPlan>> {
         // Each inner row would be compared with all times of its key.
-        let is_as_of =
-            |it: &Expr| matches!(it, Expr::ScalarFunction(call) if call.name() == functions::internal::as_of::MARKER);
+        let is_as_of = |it: &Expr| ScalarKind::called_by(it) == ScalarKind::AsOfMatch;
         let Some(condition) = conjunction(conditions.iter().filter(|it| !is_as_of(it)).cloned()) else {
             return Ok(Some(inner));
         };

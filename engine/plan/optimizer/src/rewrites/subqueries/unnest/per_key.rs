@@ -17,8 +17,8 @@ use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, ExprSchemable, FetchType, Limit, LogicalPlan, Operator,
     SkipType, Window, lit,
 };
+use functions::ScalarKind;
 use functions::effects::Rewrite;
-use functions::time::gapfill::BUCKET;
 use semantics::plans::effects::node_may;
 use semantics::plans::{TreeWalk, filtered, projected};
 use std::sync::Arc;
@@ -133,7 +133,7 @@ pub(super) fn distinct(input: LogicalPlan, asking: &Asking) -> Result<Option<Pul
 
 /// The group key that calls `time_bucket_gapfill`. Gaps are filled after sub-queries have become joins.
 pub(super) fn gap_filling_bucket(groups: &[Expr]) -> Option<&Expr> {
-    let is_call = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if call.name() == BUCKET));
+    let is_call = |part: &Expr| Ok(ScalarKind::called_by(part) == ScalarKind::TimeBucketGapfill);
     groups.iter().find(|group| group.exists(is_call).expect("looking does not fail"))
 }
 
