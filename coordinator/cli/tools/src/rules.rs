@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use std::io::Write;
 use std::path::PathBuf;
 
+const APPLICATION: &str = "seriatim rules";
 const TEXT_OID: u32 = 25;
 const LISTED: [&str; 7] = ["file", "group", "rule", "state", "health", "last_evaluation", "problem"];
 const LIST: &str = "
@@ -107,7 +108,7 @@ async fn remove(args: &Remove) -> anyhow::Result<()> {
 
 /// Makes a call for each file, in one transaction. Each returns a number of groups.
 async fn call_all(login: &Login, calls: &[(&str, String)], (verb, done): (&str, &str)) -> anyhow::Result<()> {
-    let (mut connection, mut lines) = (connect(login).await?, Vec::new());
+    let (mut connection, mut lines) = (login.open(APPLICATION).await?, Vec::new());
     connection.rows("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
     connection.use_only_builtins().await?;
     for (name, call) in calls {
@@ -121,7 +122,7 @@ async fn call_all(login: &Login, calls: &[(&str, String)], (verb, done): (&str, 
 }
 
 async fn list(args: &List) -> anyhow::Result<()> {
-    let mut connection = connect(&args.login).await?;
+    let mut connection = args.login.open(APPLICATION).await?;
     let rows = connection.look_up(LIST).await?;
     let mut output = Output::new(if args.json { Format::Json } else { Format::Table });
     output.begin(LISTED.into_iter().map(|name| Column { name: name.to_owned(), type_oid: TEXT_OID }).collect());
@@ -149,7 +150,7 @@ async fn warn_of_alertmanagers(connection: &mut Connection) -> anyhow::Result<()
 async fn show(args: &Show) -> anyhow::Result<()> {
     let name = &args.name;
     let query = format!("{SHOW} WHERE file = {} ORDER BY group_position, position", literal(name));
-    let rows = connect(&args.login).await?.look_up(&query).await?;
+    let rows = args.login.open(APPLICATION).await?.look_up(&query).await?;
     ensure!(!rows.is_empty(), "no rules that you may see were loaded as {name}");
     let mut yaml = "groups:\n".to_owned();
     for row in rows {
@@ -204,11 +205,4 @@ fn duration(seconds: &str) -> anyhow::Result<String> {
 
 fn literal(text: &str) -> String {
     format!("E'{}'::text", text.replace('\\', "\\\\").replace('\'', "''"))
-}
-
-async fn connect(login: &Login) -> anyhow::Result<Connection> {
-    let mut connection = login.open("seriatim rules").await?;
-    // Release 0.4.0 has no other way to keep users' overloads out.
-    connection.rows("SET search_path = pg_catalog").await?;
-    Ok(connection)
 }

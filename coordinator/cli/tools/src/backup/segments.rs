@@ -4,11 +4,11 @@
 //! no transaction, because the cluster is closed until it ends.
 
 use super::moment::Moment;
-use super::source::{code_of, copied};
+use super::source::copied;
 use bytes::Bytes;
 use futures::SinkExt;
 use gateway::SegmentRestore;
-use proto::{ChunkId, CommitSeq, SqlState};
+use proto::{ChunkId, CommitSeq};
 use std::collections::VecDeque;
 use std::io::Write;
 use std::pin::pin;
@@ -24,12 +24,11 @@ pub async fn commit_for(client: &Client, moment: &Moment) -> anyhow::Result<Opti
     let reason = if moment.format < FORMAT_MIN {
         "the backup has the format of an earlier release"
     } else {
-        match copied(client, "RESTORE SEQUENCE").await {
-            Ok(text) if text.is_empty() => "restored_segments is disabled, or the cluster's upgrade is not finalized",
-            Ok(text) => return Ok(Some(CommitSeq(String::from_utf8(text)?.parse()?))),
-            Err(error) if code_of(&error) == Some(SqlState::SYNTAX_ERROR) => "the server runs an earlier release",
-            Err(error) => return Err(error),
+        let text = copied(client, "RESTORE SEQUENCE").await?;
+        if !text.is_empty() {
+            return Ok(Some(CommitSeq(String::from_utf8(text)?.parse()?)));
         }
+        "restored_segments is disabled, or the cluster's upgrade is not finalized"
     };
     writeln!(std::io::stderr(), "all rows are loaded again, because {reason}")?;
     Ok(None)

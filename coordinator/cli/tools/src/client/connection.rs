@@ -112,7 +112,7 @@ impl Connection {
         let mut connection = Connection { socket, received, backend, database, user, status: b'I', is_ready: false };
         connection.send(|out| frontend::startup_message(parameters, out)).await?;
         connection.authenticate(config, binding).await?;
-        connection.collect(tell).await?;
+        connection.collect().await?;
         Ok(connection)
     }
 
@@ -177,14 +177,12 @@ impl Connection {
     /// All rows of a small result.
     pub async fn rows(&mut self, sql: &str) -> anyhow::Result<Vec<Row>> {
         self.query(sql).await?;
-        self.collect(tell).await
+        self.collect().await
     }
 
     /// Keeps users' overloads out of the rest of the open transaction.
     pub async fn use_only_builtins(&mut self) -> anyhow::Result<()> {
-        self.query(&format!("SET LOCAL {} = on", super::BUILTINS_ONLY)).await?;
-        // Release 0.4.0 warns that it does not know the setting.
-        self.collect(|_| ()).await.map(drop)
+        self.rows(&format!("SET LOCAL {} = on", super::BUILTINS_ONLY)).await.map(drop)
     }
 
     /// Begins queries that the tool has written itself, in a session that may be a user's.
@@ -215,13 +213,13 @@ impl Connection {
         self.end_lookups(lookups, rows).await
     }
 
-    async fn collect(&mut self, show_notice: fn(&str)) -> anyhow::Result<Vec<Row>> {
+    async fn collect(&mut self) -> anyhow::Result<Vec<Row>> {
         let (mut rows, mut failure) = (Vec::new(), None);
         while !self.is_ready {
             match self.next().await? {
                 Event::Row(row) => rows.push(row),
                 Event::Error(error) => failure = Some(error),
-                Event::Notice(text) => show_notice(&text),
+                Event::Notice(text) => tell(&text),
                 _ => {}
             }
         }

@@ -15,7 +15,7 @@ pub async fn suggest(connection: &mut dyn Connection, table: Option<&Table>) {
         format!("AND hypertable_schema = {} AND hypertable_name = {}", literal(schema), literal(name))
     });
     let query = format!("{SUGGESTIONS} {condition} ORDER BY hypertable_schema, hypertable_name");
-    // A server of the previous release makes no suggestions.
+    // The rows are loaded, so a failure of this advice is no failure of the import.
     for [statement] in texts::<1>(connection, &query).await.unwrap_or_default() {
         if !statement.is_empty() {
             say(&format!("to spread new rows over all data nodes: {}\n", printable(&statement)));

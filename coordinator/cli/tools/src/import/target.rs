@@ -177,12 +177,11 @@ fn columns_query(oid: &str) -> String {
     )
 }
 
-/// The lowest three bits of `tgtype` mean `BEFORE INSERT … FOR EACH ROW`. Release 0.3 lists TimescaleDB's own trigger too.
+/// The lowest three bits of `tgtype` mean `BEFORE INSERT … FOR EACH ROW`.
 fn table_query(table: &Table, oid: &str) -> String {
     format!(
         "SELECT relkind::text, pg_catalog.row_security_active(oid)::text, \
-             EXISTS (SELECT 1 FROM pg_catalog.pg_trigger \
-                 WHERE tgrelid = {oid} AND tgtype::integer & 7 = 7 AND tgname <> 'ts_insert_blocker')::text, \
+             EXISTS (SELECT 1 FROM pg_catalog.pg_trigger WHERE tgrelid = {oid} AND tgtype::integer & 7 = 7)::text, \
              (SELECT column_name::text FROM timescaledb_information.dimensions \
                  WHERE hypertable_schema = {} AND hypertable_name = {} AND dimension_number = 1) \
          FROM pg_catalog.pg_class WHERE oid = {oid}",

@@ -22,14 +22,14 @@ FROM relations c WHERE relkind = 'm' AND relispopulated ORDER BY c.oid;
 
 -- step: jobs, timescaledb
 -- A job keeps the source's schedule. One that can delete is also paused, in the transaction that adds it. A refresh policy cannot:
--- it keeps the buckets of dropped chunks. A server of release 0.4 has no reminder of paused jobs.
+-- it keeps the buckets of dropped chunks.
 SELECT format('job %s (%s%s)', job_id, proc_name, ' of ' || c.name), c.name, ARRAY['DO ' || quote_literal('DECLARE id integer; BEGIN ' || addition
     || format('; PERFORM pg_catalog.alter_job(id, scheduled => %s, max_runtime => %L, max_retries => %s, retry_period => %L%s); ',
         (is_running AND NOT can_delete)::text, max_runtime, max_retries, retry_period, concat(
             CASE WHEN isfinite(next_start) THEN format(', next_start => %L', next_start) END,
             CASE WHEN is_custom THEN ', check_config => ' || quote_literal(quote_ident(more ->> 'check_schema') || '.' || quote_ident(more ->> 'check_name')) END))
     || CASE WHEN is_running AND can_delete THEN
-        'BEGIN PERFORM seriatim.pause_job(id, ''an import''); EXCEPTION WHEN undefined_function THEN NULL; END; ' ELSE '' END
+        'PERFORM seriatim.pause_job(id, ''an import''); ' ELSE '' END
     || 'END')], NULL
 FROM timescaledb_information.jobs j
     LEFT JOIN timescaledb_information.continuous_aggregates a
