@@ -1,6 +1,6 @@
 //! What the syntax of a statement says about its place in a transaction.
 
-use syntax::ast::{AlterTableCmd, ChannelStmt, ColumnChange, DdlStmt, ObjectType, Statement, TransactionStmt};
+use syntax::ast::{ChannelStmt, Statement, TransactionStmt};
 
 /// A cancel must not make the client doubt whether a transaction ended.
 pub fn is_interruptible(statement: &Statement) -> bool {
@@ -10,8 +10,8 @@ pub fn is_interruptible(statement: &Statement) -> bool {
 /// Whether a statement reads, if only the catalog: what a transaction is like cannot be changed behind it.
 pub fn reads(statement: &Statement) -> bool {
     match statement {
-        Statement::Ddl(ddl) => definition_reads(ddl),
-        Statement::Select(_)
+        Statement::Ddl(_)
+        | Statement::Select(_)
         | Statement::Copy(_)
         | Statement::Call(_)
         | Statement::Explain(_)
@@ -27,59 +27,6 @@ pub fn fixes_snapshot(statement: &Statement) -> bool {
     match statement {
         Statement::Ddl(_) | Statement::Do { .. } | Statement::Prepare(_) | Statement::Deallocate(_) => true,
         Statement::Maintenance(maintenance) => maintenance.tag != "CHECKPOINT",
-        _ => false,
-    }
-}
-
-/// In PostgreSQL, every definition reads. The others stay exempt, because earlier releases accepted SET TRANSACTION after them.
-fn definition_reads(ddl: &DdlStmt) -> bool {
-    use AlterTableCmd::{AlterColumn, AlterConstraint, RelOptions, ReplicaIdentity, SetTablespace, Storage};
-    use ColumnChange::{DropIdentity, SetIdentity};
-    match ddl {
-        DdlStmt::CreateTable(_)
-        | DdlStmt::Truncate(_)
-        | DdlStmt::Index(_)
-        | DdlStmt::CreateTrig(_)
-        | DdlStmt::RenameTrigger { .. }
-        | DdlStmt::Tuning(_)
-        | DdlStmt::CreateEnum { .. }
-        | DdlStmt::CreateRange { .. }
-        | DdlStmt::AlterEnum { .. }
-        | DdlStmt::CompositeType { .. }
-        | DdlStmt::AlterCompositeType { .. }
-        | DdlStmt::AlterDomain { .. }
-        | DdlStmt::CreateAggregate(_)
-        | DdlStmt::CreateOperator { .. }
-        | DdlStmt::AlterOperator { .. }
-        | DdlStmt::CreateCast { .. }
-        | DdlStmt::AlterFunction { .. }
-        | DdlStmt::CreateSchema(_)
-        | DdlStmt::CreateExtension(_)
-        | DdlStmt::CreateRole(_)
-        | DdlStmt::AlterRole { .. }
-        | DdlStmt::AlterRoleSet { .. }
-        | DdlStmt::CreatePublication(_)
-        | DdlStmt::AlterPublication { .. }
-        | DdlStmt::CreatePolicy { .. }
-        | DdlStmt::AlterPolicy { .. } => true,
-        DdlStmt::Drop(drop) => !matches!(drop.kind, ObjectType::Routine | ObjectType::Tablespace),
-        DdlStmt::Comment(comment) => {
-            !comment.kind.is_routine() && !matches!(comment.kind, ObjectType::Trigger | ObjectType::Constraint)
-        }
-        DdlStmt::AlterObject(alter) => alter.kind.is_routine() || alter.kind == ObjectType::Schema,
-        DdlStmt::AlterTable(alter) if alter.kind == ObjectType::Table => {
-            alter.commands.iter().all(|command| match command {
-                AlterColumn { change, .. } => {
-                    !matches!(change, ColumnChange::Storage | SetIdentity { .. } | DropIdentity { .. })
-                }
-                ReplicaIdentity(_) => false,
-                other => {
-                    !matches!(other, RelOptions { .. } | Storage { .. } | SetTablespace(_) | AlterConstraint { .. })
-                }
-            })
-        }
-        DdlStmt::View(view) => !view.materialized,
-        DdlStmt::CreateFunction(create) => !create.is_procedure,
         _ => false,
     }
 }
