@@ -1,5 +1,7 @@
-//! What earlier releases accepted and PostgreSQL refuses, where the table of casts cannot express it. Each rule applies only
-//! to a statement that would otherwise be refused, except those for the parameters of `time_bucket`.
+//! What PostgreSQL refuses and the table of casts cannot express. Each rule applies only to a statement that would otherwise be refused.
+//!
+//! The bodies of stored routines may rely on the rules for texts. No upgrade can add the casts to them, because the types in a body
+//! are known only when it runs.
 
 use crate::Binder;
 use crate::expr::Given;
@@ -7,11 +9,8 @@ use crate::query::selection;
 use crate::scope::Level;
 use proto::Result;
 use tree::signatures::common_type;
-use tree::{Case, Column, Expr, ExprKind, FromItem, Query, Select};
+use tree::{Column, Expr, FromItem, Query, Select};
 use types::PgType;
-
-/// Texts that begin like this are times, and no zone has such a name.
-const DATE_PATTERN: &str = r"^\s*\d{4}-\d\d?-\d";
 
 fn is_text(ty: &PgType) -> bool {
     matches!(ty, PgType::Text | PgType::Varchar(_))
@@ -52,44 +51,16 @@ impl Binder<'_> {
         self.texts_as_numbers(values)
     }
 
-    /// Adapts the third argument of a call to the other two.
+    /// Gives the default of `lag` and `lead` the type of the value, if one is a text and the other a number.
     pub(crate) fn third_argument(&mut self, function: &str, mut given: Vec<Given>) -> Result<Vec<Given>> {
-        let [first, second, Given { name: None, value: third, is_variadic: false }, rest @ ..] = &mut given[..] else {
-            return Ok(given);
-        };
-        // TimescaleDB takes an untyped parameter after the time for a zone.
-        let is_parameter = second.value.ty.same_as(&PgType::Timestamptz)
-            && matches!(third.kind, ExprKind::Parameter(at) if at >= self.environment.variables.all.len());
-        match (function, rest.len()) {
-            ("lag" | "lead", 0)
-                if common_type(&[&first.value.ty, &third.ty]).is_err()
-                    && [&first.value.ty, &third.ty].into_iter().all(|ty| is_text(ty) || is_number(ty)) =>
-            {
-                *third = self.cast(third.clone(), &first.value.ty.without_modifiers())?;
-            }
-            ("time_bucket_gapfill", 1) if is_parameter && third.ty == PgType::Unknown && rest[0].is_plain() => {
-                *third = self.convert(third.clone(), &PgType::Timestamptz)?;
-            }
-            ("time_bucket", 0) if is_parameter && matches!(third.ty, PgType::Unknown | PgType::Text) => {
-                let (zone, origin) = self.zone_or_origin(third.clone())?;
-                *third = zone;
-                given.push(Given::unnamed(origin));
-            }
-            _ => {}
+        if let ("lag" | "lead", [first, _, Given { name: None, value: third, is_variadic: false }]) =
+            (function, &mut given[..])
+            && common_type(&[&first.value.ty, &third.ty]).is_err()
+            && [&first.value.ty, &third.ty].into_iter().all(|ty| is_text(ty) || is_number(ty))
+        {
+            *third = self.cast(third.clone(), &first.value.ty.without_modifiers())?;
         }
         Ok(given)
-    }
-
-    /// The zone and the origin that a text stands for: it is either of them.
-    fn zone_or_origin(&mut self, parameter: Expr) -> Result<(Expr, Expr)> {
-        let text = self.typed(parameter)?;
-        let is_time = self.operator("~", vec![text.clone(), Expr::constant(PgType::Text, DATE_PATTERN)])?;
-        let if_time = |then: Expr, otherwise: Option<Expr>| {
-            let (ty, branches) = (then.ty.clone(), vec![(is_time.clone(), then)]);
-            Expr::new(ty, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise })))
-        };
-        let origin = self.cast(if_time(text.clone(), None), &PgType::Timestamptz)?;
-        Ok((if_time(Expr::constant(PgType::Text, "UTC"), Some(text)), origin))
     }
 
     /// The sides of UNION BY NAME, each with the columns of both. Those that a side lacks are NULL.
