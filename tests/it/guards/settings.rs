@@ -58,11 +58,12 @@ async fn an_ignored_clause_warns_whenever_it_runs() {
     let warnings = || session.take_notices().iter().map(|notice| notice.message().to_owned()).collect::<Vec<_>>();
     session.run("CREATE TABLE t (a integer) TABLESPACE fast").await;
     assert_eq!(warnings(), ["TABLESPACE is ignored"]);
-    let insert = "INSERT OR IGNORE INTO t VALUES (1)";
-    let block = format!("DO $$ BEGIN EXECUTE '{insert}'; END $$");
-    for sql in [insert, &block].repeat(5) {
+    let create = "CREATE TABLE u (a integer) TABLESPACE fast";
+    let block = format!("DO $$ BEGIN EXECUTE '{create}'; END $$");
+    for sql in [create, &block].repeat(5) {
         session.run(sql).await;
-        assert_eq!(warnings(), ["OR IGNORE is ignored"], "{sql}");
+        assert_eq!(warnings(), ["TABLESPACE is ignored"], "{sql}");
+        session.run("DROP TABLE u").await;
     }
 }
 

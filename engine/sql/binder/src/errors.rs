@@ -44,7 +44,13 @@ pub(crate) fn no_operator(symbol: &str, operands: &[&PgType], why: Unresolved) -
     let mut words = operands.iter().map(|ty| type_name(ty)).collect::<Vec<_>>();
     words.insert(words.len() - 1, symbol.to_owned());
     let call = words.join(" ");
-    unresolved("operator", format!("operator does not exist: {call}"), format!("operator is not unique: {call}"), why)
+    let error = unresolved(
+        "operator",
+        format!("operator does not exist: {call}"),
+        format!("operator is not unique: {call}"),
+        why,
+    );
+    if symbol == "==" && why == Unresolved::NoMatch { error.hint("Write = to test for equality.") } else { error }
 }
 
 fn unresolved(kind: &str, missing: String, ambiguous: String, why: Unresolved) -> Error {

@@ -117,7 +117,6 @@ fn extensions_are_bound() {
     for sql in [
         "SELECT id FROM t QUALIFY row_number() OVER (ORDER BY at) = 1",
         "SELECT name, count(*) FROM t GROUP BY ALL",
-        "SELECT id FROM t WHERE id == 1",
         "SELECT name, count(*) AS n FROM t GROUP BY name HAVING n > 1",
         "SELECT id AS n FROM t ORDER BY n + 1",
         "SELECT * FROM (SELECT 1)",

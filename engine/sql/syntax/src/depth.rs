@@ -48,7 +48,7 @@ pub fn check_depth(tokens: &[Token]) -> Result<(), Error> {
 /// SELECTs that one statement may join by UNION, EXCEPT and INTERSECT.
 const SETS_MAX: usize = 100;
 /// The words of operators that `Depth::chain` misses. They mostly stand side by side, so their limit is higher.
-const LINKS: &[&str] = &["IN", "XOR", "DISTINCT", "SIMILAR", "OPERATOR"];
+const LINKS: &[&str] = &["IN", "DISTINCT", "SIMILAR", "OPERATOR"];
 /// It allows a comparison for each column of the widest table.
 const LINKS_MAX: usize = 2000;
 

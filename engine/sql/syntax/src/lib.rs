@@ -7,6 +7,7 @@
 //!
 //! `plpgsql` reads the bodies of routines with the same lexer and parser. `printer` shows queries, writes and expressions as SQL.
 //! `secret` takes passwords out of texts that others may see, and `placeholders` replaces constants for the statement cache.
+//! `former_spellings` brings the texts that earlier releases have stored up to date.
 //!
 //! Invariants
 //! - All text is read here, so that it means the same wherever it is read.
@@ -16,6 +17,7 @@
 pub mod ast;
 mod depth;
 mod diagnosis;
+mod former_spellings;
 mod grammar;
 pub mod lexer;
 pub mod lists;
@@ -30,6 +32,7 @@ mod secret;
 mod tests;
 
 pub use depth::SQL_BYTES_MAX;
+pub use former_spellings::{respelled, respelled_block};
 pub use parsed::{Parsed, locate};
 pub use placeholders::{Constant, normalize, with_placeholders};
 pub use printer::{literal, print};

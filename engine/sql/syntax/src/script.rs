@@ -8,8 +8,6 @@ use crate::grammar::is_keyword;
 use crate::lexer::{Boundary, Kind, Lexer, NAME_BYTES_MAX, Token};
 use crate::parser::{LeadingRows, Parser, constant_rows};
 use proto::{Error, Result, SqlState};
-use std::collections::HashSet;
-use std::sync::LazyLock;
 
 /// Parses all statements of the text. Empty ones vanish.
 ///
@@ -71,9 +69,11 @@ fn tokens_beside<'a>(sql: &'a str, mut rows: Option<&mut LeadingRows>) -> Result
             }
             // `0b102` is no 0 with the label `b102`. A keyword may follow a number at once, as before PostgreSQL 15.
             (Kind::Word, Some(number @ &Token { kind: Kind::Number, text, start }))
-                if number.end() == token.start && !is_keyword(token.text) && !was_keyword(token.text) =>
+                if number.end() == token.start && !is_keyword(token.text) =>
             {
-                (format!("trailing junk after numeric literal at or near \"{text}{}\"", token.text), start)
+                let message = format!("trailing junk after numeric literal at or near \"{text}{}\"", token.text);
+                let hint = "Write AS before a label, and an interval as in interval '7 days'.";
+                return Err(positioned(sql, syntax_error(message).location(start).hint(hint)));
             }
             _ => {
                 tokens.push(token);
@@ -86,13 +86,6 @@ fn tokens_beside<'a>(sql: &'a str, mut rows: Option<&mut LeadingRows>) -> Result
         return Err(positioned(sql, syntax_error(message).location(start)));
     }
     Ok(tokens)
-}
-
-/// Earlier releases had more keywords, so they accepted `SELECT 7days`.
-fn was_keyword(word: &str) -> bool {
-    static WORDS: LazyLock<HashSet<&str>> =
-        LazyLock::new(|| include_str!("parser/former_keywords.txt").split_whitespace().collect());
-    WORDS.contains(word.to_ascii_lowercase().as_str())
 }
 
 fn unterminated(token: &Token) -> &'static str {

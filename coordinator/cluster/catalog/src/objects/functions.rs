@@ -2,12 +2,14 @@
 
 use super::privileges::Grants;
 use proto::TableId;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tree::derived::{AggregateDef, Derived};
+use tree::stack::with_large_stack;
 use tree::{DomainRef, Stored, StoredBody};
 use types::{Collation, PgType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct FunctionDef {
     pub oid: u32,
     pub database: String,
@@ -78,6 +80,21 @@ pub struct FunctionDef {
     pub derived: Option<Derived>,
 }
 
+impl Serialize for FunctionDef {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        FunctionDef::serialize(self, serializer)
+    }
+}
+
+/// The definitions in snapshots, logs and backups all pass through here, and so do those from servers of the previous release.
+impl<'de> Deserialize<'de> for FunctionDef {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FunctionDef, D::Error> {
+        let mut def = FunctionDef::deserialize(deserializer)?;
+        def.respell_former_body();
+        Ok(def)
+    }
+}
+
 impl FunctionDef {
     /// The schema and the name of all casts.
     pub const CASTS: (&'static str, &'static str) = ("pg_catalog", "cast");
@@ -105,6 +122,14 @@ impl FunctionDef {
     pub fn may_be_unbound_definer(&self) -> bool {
         let is_unknown = self.language == "sql" && self.stored.is_none() && !self.is_quoted;
         self.is_definer && is_unknown && self.body.trim() == self.body && !self.body.ends_with(';')
+    }
+
+    /// A body that was written before the upgrade to 0.6 was finalized may have spellings that the parser no longer reads.
+    pub fn respell_former_body(&mut self) {
+        if !self.is_quoted && self.stored.is_none() {
+            let respelled = if self.language == "plpgsql" { syntax::respelled_block } else { syntax::respelled };
+            self.body = with_large_stack(|| respelled(&self.body));
+        }
     }
 
     pub fn is_cast(&self) -> bool {

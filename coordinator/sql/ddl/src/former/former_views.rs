@@ -59,7 +59,7 @@ fn bind_former(
     reading: Option<&DateParsingContext>,
     environment: &Environment,
 ) -> Result<StoredQuery> {
-    let Statement::Select(query) = &syntax::stored_statement(&text.bound)? else {
+    let Statement::Select(query) = &syntax::stored_statement(&syntax::respelled(&text.bound))? else {
         return Err(Error::internal("the text of a view is not one query"));
     };
     let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;

@@ -128,7 +128,7 @@ async fn bind_text(
     definition: Definition<'_>,
     reading: Option<&DateParsingContext>,
 ) -> Result<Stored> {
-    let written = syntax::stored_expression(text)?;
+    let written = syntax::stored_expression(&syntax::respelled(text))?;
     let bind = |environment: &Environment| {
         let catalog = FormerCatalog { inner: environment.catalog, reads: &BTreeMap::new() };
         let time = reading.map_or(Ok(environment.time), |reading| reading.context(environment.time.now_us))?;

@@ -118,6 +118,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunctionStmt) -> R
     check_determined(&def)?;
     def.stored = Box::pin(standard_body::bind(session, &def, create.body_form)).await?;
     def.is_quoted = def.stored.is_none() && catalog.allows(Gate::BoundBodies);
+    // The other servers do so when they read the definition, and all must have the same body.
+    def.respell_former_body();
     if let Some(replaced) = &replaced {
         check_replaceable(&catalog, replaced, &def)?;
         Box::pin(keep_aggregates(session, replaced, &def)).await?;

@@ -103,7 +103,7 @@ pub fn bind_call_with(
 /// # Errors
 /// Those of the expression.
 pub fn bind_default(text: &str, ty: &PgType, environment: &Environment) -> Result<BoundQuery> {
-    let written = syntax::stored_expression(text)?;
+    let written = syntax::stored_expression(&syntax::respelled(text))?;
     let environment = Environment { variables: Variables::NONE, visibility: Visibility::All, ..*environment };
     bind_expression(&written, Some(ty), &environment).map_err(Error::without_location)
 }

@@ -140,15 +140,11 @@ fn first_token(text: &str) -> Option<(Kind, usize)> {
     })
 }
 
-/// `U&'…'` or `U&"…"`. In lower case and without an escape, `u&"a"` applies `&` to two columns, as in earlier releases.
+/// `U&'…'` or `U&"…"`.
 fn unicode_token(text: &str) -> Option<(Kind, usize)> {
     let (end, escape) = unicode_parts(text)?;
     let length = escape.map_or(end, |escape| escape.end());
-    Some(match text.as_bytes() {
-        [_, _, b'\'', ..] => (Kind::String, length),
-        [b'u', ..] if escape.is_none() && !text[..end].contains('\\') => (Kind::Word, 1),
-        _ => (Kind::QuotedName, length),
-    })
+    Some((if text.as_bytes()[2] == b'"' { Kind::QuotedName } else { Kind::String }, length))
 }
 
 /// Where the quotes after `U&` end, and the string of the UESCAPE that may follow.
@@ -304,7 +300,7 @@ mod tests {
             (r"'a\'E'\'''é'$é$$$$é$date'\'", r"'a\' E'\'''é' $é$$$$é$ date '\'"),
             (
                 r#"u&"a"u&"\0061"U&"a"U&''uescape'!'U&''uescape,"#,
-                r#"u & "a" u&"\0061" U&"a" U&''uescape'!' U&'' uescape ,"#,
+                r#"u&"a" u&"\0061" U&"a" U&''uescape'!' U&'' uescape ,"#,
             ),
             ("x::y:=z=>-t.*=u[1:2]", "x :: y := z => - t . * = u [ 1 : 2 ]"),
         ] {

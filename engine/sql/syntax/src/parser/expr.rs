@@ -18,10 +18,10 @@ pub(crate) enum Precedence {
     Not,
     Is,
     Comparison,
-    /// Also BETWEEN, IN and OVERLAPS, and the [`PREDICATES`] within `OPERATOR(…)`.
+    /// Also BETWEEN, IN and OVERLAPS.
     Like,
+    /// Also any operator within `OPERATOR(…)`.
     Other,
-    Xor,
     Sum,
     Product,
     Power,
@@ -35,7 +35,7 @@ pub(crate) enum Precedence {
 impl Precedence {
     pub fn of_infix(symbol: &str) -> Precedence {
         match symbol {
-            "=" | "<" | ">" | "<=" | ">=" | "<>" | "!=" | "==" | "<=>" => Precedence::Comparison,
+            "=" | "<" | ">" | "<=" | ">=" | "<>" | "!=" | "<=>" => Precedence::Comparison,
             "+" | "-" => Precedence::Sum,
             "*" | "/" | "%" => Precedence::Product,
             "^" => Precedence::Power,
@@ -54,16 +54,8 @@ const WORD_OPERATORS: &[(Precedence, &[&str])] = &[
     (Precedence::Is, &["IS", "NOT NULL"]),
     (Precedence::Like, &["IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR TO", "OVERLAPS"]),
     (Precedence::Like, &["NOT IN", "NOT BETWEEN", "NOT LIKE", "NOT ILIKE", "NOT SIMILAR TO"]),
-    (Precedence::Xor, &["XOR"]),
     (Precedence::AtTimeZone, &["AT TIME ZONE"]),
     (Precedence::Collate, &["COLLATE"]),
-];
-
-/// The operators besides comparisons that give a boolean. Within `OPERATOR(…)`, both kinds bind less tightly than in PostgreSQL,
-/// because earlier releases accepted `WHERE a OPERATOR(pg_catalog.~) '^' || b`.
-const PREDICATES: &[&str] = &[
-    "~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*", "^@", "@>", "<@", "&&", "&<", "&>", "-|-", "?", "?|", "?&",
-    "@?", "@@",
 ];
 
 impl Parser<'_> {
@@ -101,11 +93,14 @@ impl Parser<'_> {
     }
 
     /// Reads up to the first operator that `continues` declines.
-    fn expr_while(&mut self, continues: impl Fn(&Self, Precedence) -> bool) -> Result<Expr> {
+    pub fn expr_while(&mut self, continues: impl Fn(&Self, Precedence) -> bool) -> Result<Expr> {
         self.nested(|parser| {
             let mut left = parser.prefixed()?;
             loop {
                 let Some(precedence) = parser.next_precedence().filter(|next| continues(parser, *next)) else {
+                    if parser.sees("XOR") && !parser.sees_last_word() {
+                        return parser.stop().map_err(|error| error.hint("Write # for integers, or <> for booleans."));
+                    }
                     return Ok(left);
                 };
                 parser.grow()?;
@@ -149,17 +144,12 @@ impl Parser<'_> {
     }
 
     /// `None` if no operator comes next.
-    fn next_precedence(&self) -> Option<Precedence> {
+    pub fn next_precedence(&self) -> Option<Precedence> {
         match self.peek().kind {
             Kind::Operator => Some(Precedence::of_infix(self.peek().text)),
             Kind::Word if self.sees_any(&["ISNULL", "NOTNULL"]) => Some(Precedence::Is),
             Kind::Word if self.is_in_default && self.sees_any(&["NOT NULL", "COLLATE"]) => None,
-            Kind::Word if self.sees("OPERATOR (") => {
-                let symbol = self.peek_at(2 + 2 * (3..).step_by(2).take_while(|at| self.sees_at(*at, ".")).count());
-                let is_predicate =
-                    symbol.is_any(PREDICATES) || Precedence::of_infix(symbol.text) == Precedence::Comparison;
-                Some(if is_predicate { Precedence::Like } else { Precedence::Other })
-            }
+            Kind::Word if self.sees("OPERATOR (") => Some(Precedence::Other),
             Kind::Word => {
                 let (precedence, _) = WORD_OPERATORS.iter().find(|(_, phrases)| self.sees_any(phrases))?;
                 (!self.sees_last_word()).then_some(*precedence)
@@ -187,8 +177,6 @@ impl Parser<'_> {
             ExprKind::CollateClause { arg, collation: self.qualified_name()? }
         } else if self.eat("AT TIME ZONE") {
             builtin_call("timezone", vec![self.expr_above(precedence)?, *arg], location)
-        } else if self.eat("XOR") {
-            ExprKind::Op { schema: None, left: arg, op: "#".to_owned(), right: self.boxed_above(precedence)? }
         } else if self.eat("OVERLAPS") {
             ExprKind::Overlaps { left: arg, right: self.boxed_above(precedence)? }
         } else if precedence == Precedence::Is {
@@ -203,11 +191,7 @@ impl Parser<'_> {
         if self.sees_quantifier() {
             return self.quantified(left, schema, op, false);
         }
-        // Two in `OPERATOR(…)` associate to the left, even if the first is a predicate.
-        let is_peer = |parser: &Self| precedence == Precedence::Like && parser.sees("OPERATOR");
-        let right = self.expr_while(|parser, next| next > precedence && !is_peer(parser))?;
-        let (left, right) = (Box::new(left), Box::new(right));
-        Ok(ExprKind::Op { schema, left, op, right })
+        Ok(ExprKind::Op { schema, left: Box::new(left), op, right: self.boxed_above(precedence)? })
     }
 
     /// IS, and its short forms.
@@ -247,7 +231,7 @@ impl Parser<'_> {
             let low = self.expr_while(|parser, next| {
                 next > Precedence::Like
                     || next == Precedence::Comparison
-                    || parser.sees_any(&["IS DISTINCT FROM", "IS NOT DISTINCT FROM", "OPERATOR ("])
+                    || parser.sees_any(&["IS DISTINCT FROM", "IS NOT DISTINCT FROM"])
             })?;
             let (low, high) = (Box::new(low), self.expect("AND", operand)?);
             return Ok(ExprKind::Between { arg, low, high, symmetric, negated });
@@ -259,7 +243,7 @@ impl Parser<'_> {
         Ok(ExprKind::Like { arg, kind, pattern: operand(self)?, escape: self.after("ESCAPE", operand)?, negated })
     }
 
-    fn sees_quantifier(&self) -> bool {
+    pub fn sees_quantifier(&self) -> bool {
         self.sees_any(&["ANY (", "ALL (", "SOME ("])
     }
 

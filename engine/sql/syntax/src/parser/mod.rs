@@ -25,6 +25,7 @@ use crate::depth::{HEIGHT_MAX, NESTING_MAX, too_deep};
 use crate::diagnosis::near;
 use crate::lexer::{Kind, Token};
 use proto::{Error, Result, SqlState};
+use std::collections::BTreeSet;
 
 /// Its errors have a `location`, which [`crate::diagnosis::positioned`] turns into a position.
 pub(crate) struct Parser<'a> {
@@ -35,8 +36,10 @@ pub(crate) struct Parser<'a> {
     /// See [`crate::Parsed`].
     pub databases: Vec<String>,
     pub warnings: Vec<Error>,
-    /// The text is a view that an early release has stored. Its names may be longer than 63 bytes, and its joins may lack a condition.
+    /// The text is a view that an early release has stored. Its names may be longer than 63 bytes.
     pub is_former_view: bool,
+    /// If this is set, joins may lack a condition, and it gets the offsets at which they end. Only `former_spellings` sets it.
+    pub open_joins: Option<BTreeSet<usize>>,
     pub leading_rows: LeadingRows,
     end: Token<'a>,
     /// Within the DEFAULT of a column, NOT NULL and COLLATE begin the next constraint.
@@ -57,6 +60,7 @@ impl<'a> Parser<'a> {
             databases: Vec::new(),
             warnings: Vec::new(),
             is_former_view: false,
+            open_joins: None,
             leading_rows: LeadingRows::new(),
             end: Token { kind: Kind::End, text: "", start: sql.len() },
             is_in_default: false,

@@ -59,7 +59,6 @@ impl Parser<'_> {
         }
         let symbol = match (self.peek().kind, self.peek().text) {
             (_, "!=") => "<>",
-            (_, "==") => "=",
             (Kind::Operator, symbol) => symbol,
             _ => return self.stop(),
         };

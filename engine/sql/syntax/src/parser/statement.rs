@@ -89,7 +89,7 @@ impl Parser<'_> {
         if self.sees_number() { self.signed_number() } else { Ok(self.ident()?.folded()) }
     }
 
-    pub(super) fn sees_number(&self) -> bool {
+    pub fn sees_number(&self) -> bool {
         self.peek().kind == Kind::Number || self.sees_any(&["-", "+"])
     }
 
@@ -106,7 +106,7 @@ impl Parser<'_> {
     }
 
     /// Skips a parenthesis and all that it encloses, if one comes next.
-    pub(super) fn skip_parentheses(&mut self) -> Result<()> {
+    pub fn skip_parentheses(&mut self) -> Result<()> {
         let mut depth = usize::from(self.eat("("));
         while depth > 0 && !self.is_at_end() {
             let token = self.advance();

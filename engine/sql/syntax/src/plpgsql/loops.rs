@@ -38,7 +38,7 @@ impl BlockParser<'_> {
         self.expect("IN")?;
         let (reverse, start) = (self.cursor.eat("REVERSE"), self.cursor.next);
         self.skip(|parser| parser.cursor.sees_any(&["LOOP", ".."]));
-        let first = self.cursor.text_since(start);
+        let first = self.part_since(start);
         if self.cursor.eat("..") {
             let last = self.expression(&["BY", "LOOP"])?;
             let by = if self.cursor.eat("BY") {

@@ -9,14 +9,16 @@ mod sql;
 mod tree;
 
 pub use sql::Sql;
+pub(crate) use sql::statement_tokens;
 pub use tree::*;
 
 use crate::ast::{Expr, ExprKind, Location, QualifiedName};
 use crate::diagnosis::syntax_error;
-use crate::lexer::{Kind, Lexer};
+use crate::lexer::{Kind, Lexer, Token};
 use crate::parser::Parser;
 use errors::failure;
 use proto::{Error, Result, SqlState};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Blocks, loops and conditions within each other.
@@ -30,25 +32,30 @@ pub fn parse_block(text: &str) -> Result<Block> {
 
 /// As [`parse_block`], for a text that begins at `start` of a statement. An error points into that statement.
 pub fn parse_block_at(text: &str, start: Location) -> Result<Block> {
-    read_block(text).map_err(|error| Error {
+    read_block(text).map(|(block, _)| block).map_err(|error| Error {
         location: error.location.zip(start.offset()).map(|(at, start)| at + start as u32),
         position: None,
         ..error
     })
 }
 
-fn read_block(text: &str) -> Result<Block> {
+/// The bytes of a block that are expressions, types and statements in SQL. A text that is no block has none.
+pub(crate) fn sql_parts(text: &str) -> Vec<Range<usize>> {
+    read_block(text).map(|(_, parts)| parts).unwrap_or_default()
+}
+
+fn read_block(text: &str) -> Result<(Block, Vec<Range<usize>>)> {
     let tokens = Lexer::new(text).collect::<Vec<_>>();
     // Other mistakes in tokens count only when their expression is reached.
     if tokens.last().is_some_and(|last| last.kind == Kind::Unterminated) {
         crate::script::tokenize(text)?;
     }
-    let mut parser = BlockParser { cursor: Parser::new(text, &tokens), depth: 0, label: None, around: Vec::new() };
+    let mut parser = BlockParser::new(text, &tokens);
     let preferred = parser.options()?;
     parser.read_label()?;
     let block = Block { preferred, ..parser.block()? };
     parser.cursor.eat(";");
-    if parser.is_done() { Ok(block) } else { Err(parser.unexpected()) }
+    if parser.is_done() { Ok((block, parser.parts)) } else { Err(parser.unexpected()) }
 }
 
 struct BlockParser<'a> {
@@ -58,9 +65,15 @@ struct BlockParser<'a> {
     label: Option<String>,
     /// The labels of the blocks and loops around this place, the innermost last, each with whether it is a loop.
     around: Vec<(Option<String>, bool)>,
+    /// See [`sql_parts`].
+    parts: Vec<Range<usize>>,
 }
 
-impl BlockParser<'_> {
+impl<'a> BlockParser<'a> {
+    fn new(text: &'a str, tokens: &'a [Token<'a>]) -> BlockParser<'a> {
+        BlockParser { cursor: Parser::new(text, tokens), depth: 0, label: None, around: Vec::new(), parts: Vec::new() }
+    }
+
     fn unexpected(&self) -> Error {
         let found = if self.is_done() { "end of input".to_owned() } else { format!("\"{}\"", self.cursor.peek().text) };
         self.cursor.location().mark(syntax_error(format!("syntax error at or near {found} in a PL/pgSQL block")))

@@ -27,12 +27,25 @@ impl Sql {
     /// # Errors
     /// As [`crate::parse`].
     pub fn parse(&self) -> Result<Vec<Parsed>> {
-        let mut tokens = tokenize(&self.text)?;
+        parse_tokens(&self.text, &self.plain_tokens(tokenize(&self.text)?))
+    }
+
+    fn plain_tokens<'a>(&self, mut tokens: Vec<Token<'a>>) -> Vec<Token<'a>> {
         tokens.drain(self.into.clone());
         if self.performs {
             tokens[0].text = "SELECT";
         }
-        parse_tokens(&self.text, &tokens)
+        tokens
+    }
+}
+
+/// The tokens that the parser of SQL gets for a statement of a block.
+pub(crate) fn statement_tokens(text: &str) -> Vec<Token<'_>> {
+    let tokens = Lexer::new(text).collect::<Vec<_>>();
+    let statement = BlockParser::new(text, &tokens).statement();
+    match statement {
+        Ok(StmtKind::ExecSql { query: Query::Sql(sql), .. }) => sql.plain_tokens(tokens),
+        _ => tokens,
     }
 }
 
@@ -86,7 +99,17 @@ impl<'a> BlockParser<'a> {
     pub(super) fn until(&mut self, stops: &[&str]) -> Result<&'a str> {
         let start = self.cursor.next;
         self.skip(|parser| parser.cursor.sees_any(stops));
-        if start == self.cursor.next { Err(self.unexpected()) } else { Ok(self.cursor.text_since(start)) }
+        if start == self.cursor.next { Err(self.unexpected()) } else { Ok(self.part_since(start)) }
+    }
+
+    /// The text from the token `start` on, which is noted as SQL. It replaces what an abandoned attempt has noted there.
+    pub(super) fn part_since(&mut self, start: usize) -> &'a str {
+        let text = self.cursor.text_since(start);
+        if let Some(first) = self.cursor.tokens.get(start).filter(|_| !text.is_empty()) {
+            self.parts.truncate(self.parts.partition_point(|part| part.end <= first.start));
+            self.parts.push(first.start..first.start + text.len());
+        }
+        text
     }
 
     pub(super) fn expression(&mut self, stops: &[&str]) -> Result<Expression> {
@@ -133,7 +156,7 @@ impl<'a> BlockParser<'a> {
         let (into, strict) = self.targets()?;
         let clause = before_count..self.cursor.next - start;
         self.skip(|_| false);
-        let sql = Sql { text: self.cursor.text_since(start).to_owned(), performs, into: clause };
+        let sql = Sql { text: self.part_since(start).to_owned(), performs, into: clause };
         Ok(StmtKind::ExecSql { query: Query::Sql(sql), into, strict })
     }
 
@@ -154,7 +177,7 @@ impl<'a> BlockParser<'a> {
             return Ok(StmtKind::Assign { variable, value: self.expression(&[])? });
         }
         self.until(&[":=", "="])?;
-        let target = read_expression(self.cursor.text_since(start));
+        let target = read_expression(self.part_since(start));
         if !self.take_assignment() {
             return Err(self.unexpected());
         }

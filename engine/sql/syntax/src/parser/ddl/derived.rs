@@ -6,7 +6,7 @@ use crate::ast::{
 };
 use crate::lexer::Kind;
 use crate::parser::Parser;
-use proto::{Error, Result};
+use proto::Result;
 
 impl Parser<'_> {
     /// In the old form, the option `basetype` takes the place of the parameters.
@@ -38,10 +38,6 @@ impl Parser<'_> {
 
     pub(super) fn create_operator(&mut self) -> Result<DdlStmt> {
         let name = self.operator_name()?;
-        if let symbol @ "==" = name.last().value.as_str() {
-            return Err(Error::unsupported(format!("defining the operator {symbol}"))
-                .hint("It is another spelling of a built-in comparison. Choose another symbol."));
-        }
         Ok(DdlStmt::CreateOperator { name, options: self.enclosed(Self::definition_option)? })
     }
 

@@ -44,10 +44,12 @@ struct Step {
     match_condition: Option<Expr>,
     qual: JoinQual,
     location: Location,
+    /// The offset after `right`.
+    end: usize,
 }
 
 fn joined(first: TableRef, steps: Vec<Step>) -> TableRef {
-    steps.into_iter().fold(first, |left, Step { kind, right, match_condition, qual, location }| {
+    steps.into_iter().fold(first, |left, Step { kind, right, match_condition, qual, location, .. }| {
         TableRef::JoinExpr(Box::new(JoinExpr { left, kind, right, match_condition, qual, alias: None, location }))
     })
 }
@@ -66,7 +68,10 @@ impl Parser<'_> {
                 {
                     let (inner, step) = (steps.split_off(at + 1), steps.remove(at));
                     steps.push(Step { right: joined(step.right, inner), qual: parser.join_qual()?, ..step });
-                } else if steps.iter().any(is_open) && !parser.is_former_view {
+                } else if let Some(ends) = &mut parser.open_joins {
+                    ends.extend(steps.iter().filter(|step| is_open(step)).map(|step| step.end));
+                    return Ok(joined(first, steps));
+                } else if steps.iter().any(is_open) {
                     let hint = "A JOIN needs ON or USING. Write CROSS JOIN to pair every row with every other.";
                     return parser.stop().map_err(|error| error.hint(hint));
                 } else {
@@ -87,7 +92,8 @@ impl Parser<'_> {
             Some(kind) => kind,
         };
         let qual = if is_natural { JoinQual::Natural } else { JoinQual::None };
-        let mut step = Step { kind, right: self.table_primary()?, match_condition: None, qual, location };
+        let (right, end) = (self.table_primary()?, self.tokens[self.next - 1].end());
+        let mut step = Step { kind, right, match_condition: None, qual, location, end };
         if kind == JoinType::AsOf {
             step.match_condition = Some(self.expect("MATCH_CONDITION", |parser| parser.parenthesized(Self::expr))?);
             if self.sees_join_qual() {
@@ -186,7 +192,8 @@ impl Parser<'_> {
 
     /// The percentage of TABLESAMPLE. All methods choose each row by itself.
     fn table_sample(&mut self) -> Result<Option<Expr>> {
-        if !self.eat_any(&["TABLESAMPLE", "SAMPLE"]) {
+        self.refuse_clause(&["SAMPLE"], "Write TABLESAMPLE.")?;
+        if !self.eat("TABLESAMPLE") {
             return Ok(None);
         }
         self.eat_any(&["BERNOULLI", "SYSTEM", "ROW", "BLOCK"]);

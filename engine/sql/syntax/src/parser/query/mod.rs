@@ -116,11 +116,12 @@ impl Parser<'_> {
     fn select_clause(&mut self) -> Result<SelectClause> {
         if self.sees("SELECT") {
             self.simple_select().map(SelectClause::Select)
-        } else if self.sees_any(&["VALUES", "VALUE"]) {
+        } else if self.sees("VALUES") {
             self.values().map(SelectClause::Values)
         } else if self.eat("TABLE") {
             self.relation_expr().map(SelectClause::all_of)
         } else {
+            self.refuse_clause(&["VALUE"], "Write VALUES.")?;
             self.subquery().map(SelectClause::Parenthesized)
         }
     }

@@ -8,9 +8,6 @@ use crate::ast::{
 use crate::parser::Parser;
 use proto::{Error, Result};
 
-/// SQLite has these after INSERT. A conflict is still an error.
-const CONFLICT_RESOLUTIONS: &[&str] = &["OR IGNORE", "OR REPLACE", "OR ABORT", "OR FAIL", "OR ROLLBACK", "REPLACE"];
-
 impl Parser<'_> {
     pub(super) fn write(&mut self, with: Option<WithClause>, location: Location) -> Result<Statement> {
         if self.eat("INSERT") {
@@ -25,9 +22,7 @@ impl Parser<'_> {
     }
 
     fn insert(&mut self, with: Option<WithClause>, location: Location) -> Result<Box<InsertStmt>> {
-        if let Some(resolution) = CONFLICT_RESOLUTIONS.iter().find(|phrase| self.eat(phrase)) {
-            self.ignored(resolution);
-        }
+        self.refuse_clause(&["OR"], "Write ON CONFLICT after the rows.")?;
         self.eat("INTO");
         self.next += usize::from(self.sees("TABLE") && !self.sees_at(1, "("));
         let mut relation = RangeVar::named(self.qualified_name()?);
@@ -101,7 +96,7 @@ impl Parser<'_> {
             relation.alias = self.alias()?;
         }
         self.skip_table_hints()?;
-        self.refuse_clause(&["TABLESAMPLE", "SAMPLE"], "Choose the rows with a condition such as random() < 0.1.")?;
+        self.refuse_clause(&["TABLESAMPLE"], "Choose the rows with a condition such as random() < 0.1.")?;
         Ok(relation)
     }
 
