@@ -41,7 +41,7 @@ pub struct Charge {
 }
 
 impl Pool {
-    pub(crate) const fn new(purpose: &'static str, divisor: usize, bytes: RangeInclusive<usize>) -> Pool {
+    pub const fn new(purpose: &'static str, divisor: usize, bytes: RangeInclusive<usize>) -> Pool {
         Pool { purpose, divisor, bytes, reserved_bytes: AtomicUsize::new(0) }
     }
 

@@ -11,7 +11,7 @@ use crate::records::{Records, record};
 use crate::versions::{Kind, Layout, Version};
 use bytes::{Buf, BufMut};
 use gateway::{OwnedSlot, Window};
-use proto::{CommitSeq, Lsn, Result, TableId, boxed};
+use proto::{CommitSeq, Lsn, Result, TableId};
 use resources::Spool;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,6 @@ pub struct Destination<'a> {
     pub check: &'a (dyn Fn() -> Result<()> + Sync),
 }
 
-#[boxed]
 pub async fn send(changes: &Changes, to: Destination<'_>) -> Result<()> {
     let mut writer = Writer {
         changes,

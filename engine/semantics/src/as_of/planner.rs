@@ -18,7 +18,7 @@ pub fn with_own_nodes(plan: &LogicalPlan) -> Result<Cow<'_, LogicalPlan>> {
     if !any_node(plan, |node| matches!(node, LogicalPlan::AsOfJoin(_))) {
         return Ok(Cow::Borrowed(plan));
     }
-    let replace = |node| match node {
+    let mut replace = |node| match node {
         LogicalPlan::AsOfJoin(join) => {
             Ok(Transformed::yes(LogicalPlan::Extension(Extension { node: Arc::new(AsOfMerge::of(join)?) })))
         }

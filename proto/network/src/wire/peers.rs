@@ -18,7 +18,6 @@ use proto::health::StopTarget;
 use proto::peer::ClockReading;
 use proto::{Error, MESSAGE_BYTES_MAX, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Reaction, Result, SqlState, boxed};
 use std::convert::Infallible;
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

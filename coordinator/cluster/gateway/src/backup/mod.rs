@@ -228,7 +228,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Of the commit.
-    #[boxed]
     pub async fn complete_backup(self: &Arc<Self>) -> Result<()> {
         self.change(vec![CatalogChange::SetLastBackup(self.clock.now_us())]).await
     }
@@ -240,7 +239,6 @@ impl Cluster {
 
     /// # Errors
     /// 55000 unless this cluster is new, or was left in the middle of a restore.
-    #[boxed]
     pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
         let (fitted, chunks) = self.catalog().fitted(backup.into_restored(), restorer, || self.new_replica_id())?;
         self.change(vec![CatalogChange::BeginRestore(Box::new(fitted))]).await?;
@@ -256,7 +254,6 @@ impl Cluster {
     ///
     /// # Errors
     /// 55000 unless this session is restoring the cluster.
-    #[boxed]
     pub async fn tier_restored(self: &Arc<Self>, chunk: ChunkId, restorer: Restorer) -> Result<()> {
         let catalog = self.catalog();
         let chunk = catalog.chunk_by_id(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;

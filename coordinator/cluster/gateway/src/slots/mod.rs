@@ -56,7 +56,6 @@ impl Cluster {
     ///
     /// # Errors
     /// 42602, 42622 or 42710 for its name, 58P01 for its plugin, and 53400 for too many.
-    #[boxed]
     pub async fn create_slot(self: &Arc<Self>, new: NewSlot, pid: i32) -> Result<OwnedSlot> {
         if !PLUGINS.contains(&new.plugin.as_str()) {
             let error =
@@ -74,7 +73,6 @@ impl Cluster {
 
     /// # Errors
     /// 42704 if there is no such slot, 55006 if it is in use, and 55000 if it is lost or belongs to another database.
-    #[boxed]
     pub async fn own_slot(self: &Arc<Self>, name: &str, database: &str, pid: i32) -> Result<OwnedSlot> {
         let claim = Claim::new(self, name, self.positions().await?);
         let request =

@@ -432,7 +432,6 @@ impl Cluster {
     ///
     /// # Errors
     /// As `Transaction::change` and `Transaction::commit`.
-    #[boxed]
     pub async fn change(self: &Arc<Self>, changes: Vec<CatalogChange>) -> Result<()> {
         let mut transaction = self.begin();
         transaction.lock_for_drops(&changes).await?;

@@ -122,7 +122,7 @@ fn current_rows(table: &TableDef, writes: Vec<Option<RecordBatch>>) -> Option<Ve
 
 /// As [`ddl::Context::validate`].
 #[boxed]
-pub async fn validate(session: &mut Session, table: &TableDef, constraint: Constraint<'_>) -> Result<()> {
+pub async fn validate<'a>(session: &mut Session, table: &'a TableDef, constraint: Constraint<'a>) -> Result<()> {
     match constraint {
         Constraint::Exclusion(index) => exclusions::validate(session, table, index).await,
         Constraint::Key(_) | Constraint::Check(_) | Constraint::ForeignKey(_) => {

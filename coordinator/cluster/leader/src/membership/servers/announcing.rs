@@ -73,7 +73,6 @@ impl ServerIdentity {
     ///
     /// # Errors
     /// The cluster's refusal, or why no leader has answered.
-    #[boxed]
     pub async fn join(&mut self, request: JoinRequest<'_>, connector: &dyn PeerConnector) -> Result<()> {
         let JoinRequest { seeds, address, has_data, .. } = request;
         if !self.stored.has_joined {

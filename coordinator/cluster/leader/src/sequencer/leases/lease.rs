@@ -17,7 +17,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, JoinAll, join_all};
 use parking_lot::{Mutex, RwLock};
 use proto::failpoint::Bug;
-use proto::{Error, Result, SqlState, boxed};
+use proto::{Error, Result, SqlState};
 use std::future::ready;
 use std::sync::{Arc, Weak};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -41,7 +41,6 @@ impl Sequencer {
     ///
     /// # Errors
     /// The leadership has ended.
-    #[boxed]
     pub async fn join(self: &Arc<Self>, server: u64) -> Result<(Arc<Lease>, Welcome)> {
         loop {
             self.end_leases(|other| other == server && !Bug::JoinKeepsFormer.is_on()).await;

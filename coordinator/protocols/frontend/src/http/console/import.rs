@@ -65,7 +65,6 @@ pub async fn import(
 
 impl UploadSession<'_> {
     /// Runs statements whose parameters are texts. Returns the number of rows in the last one's command tag.
-    #[boxed]
     pub async fn run(&mut self, sql: &str, parameters: Vec<String>, reader: TextReader<'_>) -> Result<u64> {
         let parameters = parameters.into_iter().map(ScalarValue::from).collect::<Vec<_>>();
         let work = async {

@@ -20,7 +20,7 @@ use types::Zone;
 
 pub fn add_bucket_ranges(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
     let (zone, now_us) = (session_zone(config)?, session_now(config));
-    let with_ranges = |plan| {
+    let mut with_ranges = |plan| {
         let LogicalPlan::Filter(mut filter) = plan else { return Ok(Transformed::no(plan)) };
         let conditions = split_conjunction(&filter.predicate).into_iter();
         let implied: Vec<Expr> = conditions.filter_map(|condition| implied(condition, zone, now_us)).collect();
