@@ -78,7 +78,7 @@ trait Encoder {
 
 /// # Errors
 /// Of the login, the query or the file. A file of that name is then as it was, unless only the commit has failed.
-#[boxed]
+#[boxed(?Send)]
 pub async fn run(args: Export) -> anyhow::Result<()> {
     let (format, compression) = args.format()?;
     ensure!(!args.spreadsheet || matches!(format, Format::Csv | Format::Xlsx), "--spreadsheet applies to CSV");

@@ -115,7 +115,7 @@ impl Import {
 
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
-#[boxed]
+#[boxed(?Send)]
 pub async fn run(mut args: Import) -> anyhow::Result<()> {
     if points::is_meant(&args)? {
         return points::run(&args).await;

@@ -66,7 +66,7 @@ struct Shell {
 
 /// # Errors
 /// When there is no server, or a statement that was not typed fails.
-#[boxed]
+#[boxed(?Send)]
 pub async fn run(args: SqlClient) -> anyhow::Result<()> {
     let login = match &args.target {
         Some(database) => args.login.switched(database, None)?,
