@@ -49,6 +49,11 @@ fn key_of(expr: &Expr, schema: &DFSchema, choose: impl Fn(&PgType) -> Option<Key
     Some(applied(key, expr, key.type_argument(&ty).map(lit)))
 }
 
+/// The key by which numerics of different scales are equal.
+const NUMERIC_VALUES: Key = Key { function: NUMERIC_KEY, orders_only: false };
+/// The key by which both zeros of floats are equal.
+const ONE_ZERO: Key = Key { function: CANONICAL, orders_only: false };
+
 /// A key is its own key.
 fn applied(key: Key, expr: &Expr, argument: Option<Expr>) -> Expr {
     match expr {
@@ -148,7 +153,7 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             for (a, b) in &mut join.on {
                 let types = [a.get_type(&left)?, b.get_type(&right)?];
                 let keys = match types.contains(&NUMERIC) && types.iter().all(is_exact) {
-                    true => Some((applied(NUMERIC_KEY, a, None), applied(NUMERIC_KEY, b, None))),
+                    true => Some((applied(NUMERIC_VALUES, a, None), applied(NUMERIC_VALUES, b, None))),
                     false => key_of(a, &left, Key::of).zip(key_of(b, &right, Key::of)),
                 };
                 if let Some(keys) = keys {
@@ -173,7 +178,7 @@ pub(super) fn with_group_keys(aggregate: Aggregate) -> Result<Transformed<Logica
 
 /// For an operator that tells values apart by their bytes. `None` if equal values are written alike.
 pub(super) fn exact_key(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
-    group_key(expr, schema).or_else(|| has_two_zeros(expr, schema).then(|| applied(CANONICAL, expr, None)))
+    group_key(expr, schema).or_else(|| has_two_zeros(expr, schema).then(|| applied(ONE_ZERO, expr, None)))
 }
 
 fn groups_by_keys(exprs: &[Expr], schema: &DFSchema) -> bool {
@@ -264,7 +269,7 @@ fn distinct_by_keys(function: &str, args: &mut [Expr], schema: &DFSchema) -> boo
     let is_hidden = |key: &Key| kind == Kind::Count || (key.function == NUMERIC_KEY && accuracy_of(function).is_some());
     let mut changed = false;
     for arg in args.iter_mut().filter(|_| kind != Kind::DistinctValues) {
-        let one_zero = has_two_zeros(arg, schema).then(|| applied(CANONICAL, arg, None));
+        let one_zero = has_two_zeros(arg, schema).then(|| applied(ONE_ZERO, arg, None));
         if let Some(key) = key_of(arg, schema, |ty| Key::of(ty).filter(is_hidden)).or(one_zero) {
             (*arg, changed) = (key, true);
         }
