@@ -2,6 +2,7 @@
 //!
 //! Invariant: a user's function is [`ScalarKind::Unknown`], even if it has the name of a built-in one.
 
+use crate::keys::comparison::Key;
 use crate::registry::SCALARS;
 use crate::scalar::Function;
 use crate::scalar::kind::ScalarKind;
@@ -42,9 +43,9 @@ pub fn physical_call(expr: &Arc<dyn PhysicalExpr>) -> Option<(ScalarKind, &[Arc<
     Some((ScalarKind::of(call.fun()), call.args()))
 }
 
-/// Whether `function` is the built-in `key_function`, which a `Key` names. Types declare their keys, so most of these have no kind.
-pub fn computes_key(function: &ScalarUDF, key_function: &str) -> bool {
-    function.inner().is::<Function>() && function.name() == key_function
+/// Whether `function` is the one that computes `key`. Types declare their keys, so most of these functions have no kind.
+pub fn computes_key(function: &ScalarUDF, key: Key) -> bool {
+    function.inner().is::<Function>() && function.name() == key.function
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ fn first_of_firsts(call: &AggregateFunction, schema: &DFSchema) -> Option<Aggreg
 fn is_sort_key(call: &ScalarFunction, schema: &DFSchema) -> bool {
     let key = call.args.first().and_then(|value| Key::of(&PgType::from_field(&value.to_field(schema).ok()?.1)?));
     matches!(ScalarKind::of(&call.func), ScalarKind::CanonicalForm | ScalarKind::NestedKey)
-        || key.is_some_and(|key| key.orders_only && computes_key(&call.func, key.function))
+        || key.is_some_and(|key| key.orders_only && computes_key(&call.func, key))
 }
 
 /// An array of arrays or of intervals.

@@ -46,7 +46,7 @@ fn key_of(expr: &Expr, schema: &DFSchema, choose: impl Fn(&PgType) -> Option<Key
     }
     let ty = type_of(&expr.to_field(schema).ok()?.1)?;
     let key = choose(&ty)?;
-    Some(applied(key.function, expr, key.type_argument(&ty).map(lit)))
+    Some(applied(key, expr, key.type_argument(&ty).map(lit)))
 }
 
 /// The key by which numerics of different scales are equal.
@@ -55,10 +55,10 @@ const NUMERIC_VALUES: Key = Key { function: NUMERIC_KEY, orders_only: false };
 const ONE_ZERO: Key = Key { function: CANONICAL, orders_only: false };
 
 /// A key is its own key.
-fn applied(key_function: &str, expr: &Expr, argument: Option<Expr>) -> Expr {
+fn applied(key: Key, expr: &Expr, argument: Option<Expr>) -> Expr {
     match expr {
-        Expr::ScalarFunction(call) if computes_key(&call.func, key_function) => expr.clone(),
-        _ => call(key_function, [expr.clone()].into_iter().chain(argument).collect()),
+        Expr::ScalarFunction(call) if computes_key(&call.func, key) => expr.clone(),
+        _ => call(key.function, [expr.clone()].into_iter().chain(argument).collect()),
     }
 }
 
