@@ -81,6 +81,6 @@ pub use maintenance::{tables as maintained_tables, vacuum_full};
 pub use rewrite::value_for;
 pub use routine::routines;
 pub use statement::run;
-pub use type_names::{base_type, declared_domain};
+pub use type_names::{base_type, declared_domain, type_of};
 pub use user_types::postgis::unconfined_functions;
 pub use user_types::range::{add_multirange, without_multirange};

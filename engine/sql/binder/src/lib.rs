@@ -36,8 +36,6 @@ mod routines;
 mod scope;
 mod stored;
 mod system_columns;
-#[cfg(test)]
-mod tests;
 mod type_names;
 mod unsupported;
 mod validation;

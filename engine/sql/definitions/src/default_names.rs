@@ -48,3 +48,25 @@ impl TableDef {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// As PostgreSQL 15 names them.
+    #[test]
+    fn what_has_no_name_gets_postgres_name() {
+        let columns = ["time".to_owned(), "device".to_owned()];
+        let free = |_: &str| false;
+        assert_eq!(free_name("t", &[], "pkey", free), "t_pkey");
+        assert_eq!(free_name("t", &columns, "key", free), "t_time_device_key");
+        assert_eq!(free_name("t", &columns, "idx", free), "t_time_device_idx");
+        assert_eq!(free_name("t", &columns[1..], "seq", free), "t_device_seq");
+        let taken = |name: &str| name == "t_pkey" || name == "t_pkey1";
+        assert_eq!(free_name("t", &[], "pkey", taken), "t_pkey2");
+        let long = "a".repeat(63);
+        assert_eq!(free_name(&long, &[], "pkey", free), format!("{}_pkey", "a".repeat(58)));
+        let name = free_name(&long, &["b".repeat(63)], "key", free);
+        assert_eq!(name, format!("{}_{}_key", "a".repeat(29), "b".repeat(29)));
+    }
+}

@@ -2,7 +2,9 @@
 //! asked to describe it: the names and types of its columns and parameters, or `!` and its error, with the position where we
 //! keep one.
 
-use crate::{BoundQuery, Catalog, Environment, Relation, RelationColumn, bind_query};
+#![cfg(test)]
+
+use binder::{BoundQuery, Catalog, Environment, Relation, RelationColumn, bind_query};
 use proto::Result;
 use tree::{Body, Constant, ExprKind, RelationName};
 use types::{PgType, TimeContext, TimeZone};
@@ -46,8 +48,8 @@ fn bind_at(sql: &str, time: TimeContext) -> Result<BoundQuery> {
             catalog: &Tables,
             time,
             database: "db",
-            variables: crate::Variables::NONE,
-            visibility: crate::Visibility::All,
+            variables: binder::Variables::NONE,
+            visibility: binder::Visibility::All,
         },
     )
 }
