@@ -1,9 +1,10 @@
 //! What computing an expression may do besides giving a value, and which rewrites that allows. A rule that changes how often or on
 //! which rows an expression runs asks [`may`], or [`may_physical`] in a physical plan. [`Effect::allows`] decides for both.
 //!
-//! The lists here name what cannot fail, so a new function or operator counts as one that can. A lack of memory does not count.
+//! The table in `scalar::kind` says what cannot fail, so a new function or operator counts as one that can. A lack of memory does not count.
 
 use crate::scalar::Function;
+use crate::scalar::kind::{ScalarKind, ScalarProperty};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -15,27 +16,6 @@ use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use std::sync::Arc;
 use tree::stack::with_large_stack;
-
-/// Functions that have a result for all arguments.
-#[rustfmt::skip]
-const TOTAL: &[&str] = &[
-    "as_of_match", "canonical_form", "column_type", "identity", "long_constant", "nested_constant", "in_set", "nearest_matches",
-    "enum_key", "interval_key", "jsonb_key", "trim_scale", "nested_key", "element_keys", "vector_key",
-    "geometry_key", "geography_key",
-    crate::text::padding::WITHOUT_BLANKS,
-    "coalesce", "nullif", "greatest", "least", "greatest_number", "least_number", "now", "isfinite",
-    "cast_text", "lower", "upper", "btrim", "ltrim", "rtrim", "character_length", "starts_with",
-    "json_get", "json_get_text", "json_get_path", "json_get_path_text", "jsonb_contains", "jsonb_exists",
-    "array_has", "array_contains", "array_overlaps", "compare_any", "compare_all",
-];
-
-/// Functions that fail on a bad unit, width or pattern, but not because of the argument at this position. Times whose bucket would
-/// begin before 4713 BC are disregarded, so that conditions on buckets still exclude chunks on both sides of a join.
-#[rustfmt::skip]
-const TOTAL_IN: &[(&str, usize)] = &[
-    ("time_bucket", 1), ("time_bucket_gapfill", 1), ("date_bin", 1), ("date_trunc", 1), ("date_part", 1),
-    ("regexp_is_match", 0), ("regexp_imatch", 0), (tree::COLLATION_KEY, 0), (tree::COLLATION_TEXT, 0),
-];
 
 /// What a rule wants to do with an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,18 +137,17 @@ fn physical(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Facts {
 
 impl Step {
     fn of_call(function: &ScalarUDF, first_type: impl FnOnce() -> Option<DataType>) -> Step {
-        let name = function.name();
-        // A user's function may have the name of a built-in one.
-        let is_registered = || crate::registry::SCALARS.get(name).is_some_and(|known| **known == *function);
-        if !function.inner().is::<Function>() && !is_registered() {
-            return Step::Partial;
-        }
         let is_exact = |ty: DataType| ty.is_integer() || matches!(ty, DataType::Decimal128(..));
-        match TOTAL_IN.iter().find(|(known, _)| *known == name) {
-            Some((_, position)) => Step::TotalIn(*position),
-            None if TOTAL.contains(&name) || types::CanonicalText::is_order_key(name) => Step::Total,
-            None if matches!(name, "cast_numeric" | "cast_float8") && first_type().is_some_and(is_exact) => Step::Total,
-            None => Step::Partial,
+        match ScalarKind::of(function) {
+            kind if kind.has(ScalarProperty::NeverFails) => Step::Total,
+            kind if kind.has(ScalarProperty::TakesAnyFirst) => Step::TotalIn(0),
+            kind if kind.has(ScalarProperty::TakesAnySecond) => Step::TotalIn(1),
+            ScalarKind::CastNumeric | ScalarKind::CastFloat8 if first_type().is_some_and(is_exact) => Step::Total,
+            // Types declare the keys by which they are ordered.
+            _ if function.inner().is::<Function>() && types::CanonicalText::is_order_key(function.name()) => {
+                Step::Total
+            }
+            _ => Step::Partial,
         }
     }
 

@@ -30,9 +30,6 @@ macro_rules! casts {
 
 type Target = (&'static str, fn() -> DataType, fn(&[DataType]) -> Option<Overload>);
 
-/// They read words such as `'today'` out of a column, too: the same call gives other values tomorrow.
-pub const TIME_CASTS: [&str; 4] = ["cast_date", "cast_time", "cast_timestamp", "cast_timestamptz"];
-
 const CASTS: &[Target] = casts![
     ("cast_bool", DataType::Boolean),
     ("cast_int2", DataType::Int16),

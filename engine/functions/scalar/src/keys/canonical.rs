@@ -1,6 +1,7 @@
 //! One form for all values that PostgreSQL holds equal and Arrow tells apart: `-0` and `0`, or `1 day` and `24:00:00`, also as
 //! elements of arrays. Arrow sorts the canonical forms as PostgreSQL sorts the values. The type stays what it is.
 
+use crate::scalar::kind::ScalarKind;
 use crate::scalar::{Function, like_first};
 use arrow::array::{Array, ArrayRef, AsArray, ListArray};
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit};
@@ -24,7 +25,8 @@ fn field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
 
 /// The value of which `key` is the canonical form; `key` itself if it is none.
 pub fn original(key: &Arc<dyn PhysicalExpr>) -> &Arc<dyn PhysicalExpr> {
-    let call = key.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == CANONICAL);
+    let call =
+        key.downcast_ref::<ScalarFunctionExpr>().filter(|call| ScalarKind::of(call.fun()) == ScalarKind::CanonicalForm);
     call.and_then(|call| call.args().first()).unwrap_or(key)
 }
 

@@ -2,6 +2,7 @@
 //! is rounded next, as in `round(x::numeric, 2)` and `x::numeric(10, 2)`, both steps are taken at once.
 
 use crate::raise;
+use crate::scalar::kind::ScalarKind;
 use crate::scalar::{Call, Function, Overload};
 use crate::types::NUMERIC;
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, Float64Array};
@@ -28,8 +29,8 @@ pub(super) fn fuse(args: &[Expr], context: &SimplifyContext) -> Result<Option<Ex
         [Expr::ScalarFunction(inner), Expr::Literal(ScalarValue::Int32(Some(places @ 0..=18)), _)] => (inner, *places),
         _ => return Ok(None),
     };
-    Ok(match (inner.name(), &inner.args[..]) {
-        ("cast_numeric", [value]) if context.get_data_type(value).is_ok_and(|ty| ty.is_floating()) => {
+    Ok(match (ScalarKind::of(&inner.func), &inner.args[..]) {
+        (ScalarKind::CastNumeric, [value]) if context.get_data_type(value).is_ok_and(|ty| ty.is_floating()) => {
             Some(function().call(vec![value.clone(), lit(places)]))
         }
         _ => None,

@@ -52,6 +52,13 @@ pub enum ScalarProperty {
     Distance,
     /// Goes with one of the three above: the shapes lie on the earth, not in the plane.
     OnEarth,
+    /// It has a result for all arguments.
+    NeverFails,
+    /// It may fail on a bad pattern or collation, but not because of its first argument.
+    TakesAnyFirst,
+    /// It may fail on a bad unit or width, but not because of its second argument. Times whose bucket would begin before 4713 BC are
+    /// disregarded, so that conditions on buckets still exclude chunks on both sides of a join.
+    TakesAnySecond,
 }
 
 macro_rules! kinds {
@@ -108,12 +115,12 @@ kinds! {
     // An entry has the kind, the name and the properties.
     functions {
         // Conditions and rows
-        Coalesce = "coalesce", [KeepsEquality, IgnoresSession];
-        Greatest = "greatest", [KeepsEquality, IgnoresSession];
-        Least = "least", [KeepsEquality, IgnoresSession];
-        NullIf = "nullif", [KeepsEquality, IgnoresSession];
-        GreatestNumber = "greatest_number", [Cheap, Light];
-        LeastNumber = "least_number", [Cheap, Light];
+        Coalesce = "coalesce", [KeepsEquality, IgnoresSession, NeverFails];
+        Greatest = "greatest", [KeepsEquality, IgnoresSession, NeverFails];
+        Least = "least", [KeepsEquality, IgnoresSession, NeverFails];
+        NullIf = "nullif", [KeepsEquality, IgnoresSession, NeverFails];
+        GreatestNumber = "greatest_number", [Cheap, Light, NeverFails];
+        LeastNumber = "least_number", [Cheap, Light, NeverFails];
         NumNonnulls = "num_nonnulls", [IgnoresSession];
         NumNulls = "num_nulls", [IgnoresSession];
         MakeRow = "make_row", [IgnoresSession];
@@ -129,7 +136,7 @@ kinds! {
         CastInt8 = "cast_int8", [Cheap, Light, Casts, KeepsEquality];
         CastInterval = "cast_interval", [Casts];
         CastNumeric = "cast_numeric", [Cheap, Light, Casts, KeepsEquality];
-        CastText = "cast_text", [Light, Casts];
+        CastText = "cast_text", [Light, Casts, NeverFails];
         CastTime = "cast_time", [Casts, CastsToTime];
         CastTimestamp = "cast_timestamp", [Cheap, Casts, CastsToTime];
         CastTimestamptz = "cast_timestamptz", [Casts, CastsToTime];
@@ -163,19 +170,19 @@ kinds! {
         RoundFloat = "round_float", [];
         Random = "random", [ChangesNothing];
         // Times
-        Now = "now", [];
+        Now = "now", [NeverFails];
         ClockTimestamp = "clock_timestamp", [ChangesNothing];
         DateAddDays = "date_add_days", [Cheap];
         DateDiff = "date_diff", [Cheap];
         TimeAdd = "time_add", [Cheap];
         TimeSub = "time_sub", [Cheap];
         TimeDiff = "time_diff", [Cheap, IgnoresSession];
-        DateBin = "date_bin", [IgnoresSession, BucketsTime];
-        DateTrunc = "date_trunc", [Light, PlannedByConstants, IgnoresStyles, BucketsTime];
-        TimeBucket = "time_bucket", [Light, PlannedByConstants, BucketsTime];
-        DatePart = "date_part", [Cheap, Light, IgnoresStyles, ExtractsField];
+        DateBin = "date_bin", [IgnoresSession, BucketsTime, TakesAnySecond];
+        DateTrunc = "date_trunc", [Light, PlannedByConstants, IgnoresStyles, BucketsTime, TakesAnySecond];
+        TimeBucket = "time_bucket", [Light, PlannedByConstants, BucketsTime, TakesAnySecond];
+        DatePart = "date_part", [Cheap, Light, IgnoresStyles, ExtractsField, TakesAnySecond];
         Extract = "extract", [Cheap, Light, PlannedByConstants, IgnoresStyles, ExtractsField];
-        IsFinite = "isfinite", [IgnoresSession];
+        IsFinite = "isfinite", [IgnoresSession, NeverFails];
         Overlaps = "overlaps", [];
         Timezone = "timezone", [Light, IgnoresSession];
         ToChar = "to_char", [IgnoresStyles];
@@ -186,41 +193,50 @@ kinds! {
         UuidTimestamp = "uuid_timestamp", [IgnoresSession];
         UuidTimestampMicros = "uuid_timestamp_micros", [IgnoresSession];
         // Gap filling
-        TimeBucketGapfill = "time_bucket_gapfill", [];
+        TimeBucketGapfill = "time_bucket_gapfill", [TakesAnySecond];
         Interpolate = "interpolate", [];
         Locf = "locf", [];
         // Texts
         AsciiLower = "ascii_lower", [KeepsLetters];
-        Lower = "lower", [Light, KeepsLetters];
-        Upper = "upper", [Light, KeepsLetters];
+        Lower = "lower", [Light, KeepsLetters, NeverFails];
+        Upper = "upper", [Light, KeepsLetters, NeverFails];
         Initcap = "initcap", [Light];
+        Btrim = "btrim", [NeverFails];
+        Ltrim = "ltrim", [NeverFails];
+        Rtrim = "rtrim", [NeverFails];
+        CharacterLength = "character_length", [NeverFails];
         Concat = "concat", [Light];
         ConcatWs = "concat_ws", [Light];
         TextConcat = "text_concat", [Light];
         Length = "length", [Light];
         QuoteIdent = "quote_ident", [];
-        StartsWith = "starts_with", [];
+        StartsWith = "starts_with", [NeverFails];
         Substr = "substr", [Light];
-        WithoutBlanks = "without_blanks", [Light];
-        RegexpImatch = "regexp_imatch", [Costly, PlannedByConstants];
-        RegexpIsMatch = "regexp_is_match", [Costly, PlannedByConstants];
+        WithoutBlanks = "without_blanks", [Light, NeverFails];
+        RegexpImatch = "regexp_imatch", [Costly, PlannedByConstants, TakesAnyFirst];
+        RegexpIsMatch = "regexp_is_match", [Costly, PlannedByConstants, TakesAnyFirst];
         ToTsvector = "to_tsvector", [];
         TsMatch = "ts_match", [];
         // JSON
-        JsonGet = "json_get", [Light, Costly];
-        JsonGetText = "json_get_text", [Light, Costly];
-        JsonbContains = "jsonb_contains", [Light, Costly];
-        JsonbExists = "jsonb_exists", [Light, Costly];
+        JsonGet = "json_get", [Light, Costly, NeverFails];
+        JsonGetText = "json_get_text", [Light, Costly, NeverFails];
+        JsonGetPath = "json_get_path", [Costly, NeverFails];
+        JsonGetPathText = "json_get_path_text", [Costly, NeverFails];
+        JsonbContains = "jsonb_contains", [Light, Costly, NeverFails];
+        JsonbExists = "jsonb_exists", [Light, Costly, NeverFails];
         JsonbGet = "jsonb_get", [Light, Costly];
         JsonbGetPath = "jsonb_get_path", [Light, Costly];
         JsonbGetPathText = "jsonb_get_path_text", [Light, Costly];
         JsonbGetText = "jsonb_get_text", [Light, Costly];
         // Arrays
+        ArrayContains = "array_contains", [IgnoresSession, NeverFails];
+        ArrayHas = "array_has", [IgnoresSession, NeverFails];
+        ArrayOverlaps = "array_overlaps", [IgnoresSession, NeverFails];
         ArrayLength = "array_length", [Light, IgnoresSession];
         ArraySubscript = "array_subscript", [Light, IgnoresSession];
         Cardinality = "cardinality", [IgnoresSession];
-        CompareAll = "compare_all", [IgnoresSession];
-        CompareAny = "compare_any", [IgnoresSession];
+        CompareAll = "compare_all", [IgnoresSession, NeverFails];
+        CompareAny = "compare_any", [IgnoresSession, NeverFails];
         EvenArray = "even_array", [IgnoresSession];
         InnerArray = "inner_array", [IgnoresSession];
         MakeArray = "make_array", [IgnoresSession];
@@ -264,18 +280,26 @@ kinds! {
         Lastval = "lastval", [UsesSequence];
         LastvalOrNull = "lastval_or_null", [UsesSequence];
         // The keys by which values are compared
-        CanonicalForm = "canonical_form", [Light, KeepsEquality];
-        ElementKeys = "element_keys", [IgnoresSession];
-        EnumKey = "enum_key", [Light];
-        IntervalKey = "interval_key", [Cheap];
-        NestedKey = "nested_key", [IgnoresSession];
-        NumericKey = "trim_scale", [Cheap, Light];
+        CanonicalForm = "canonical_form", [Light, KeepsEquality, NeverFails];
+        ElementKeys = "element_keys", [IgnoresSession, NeverFails];
+        EnumKey = "enum_key", [Light, NeverFails];
+        IntervalKey = "interval_key", [Cheap, NeverFails];
+        NestedKey = "nested_key", [IgnoresSession, NeverFails];
+        NumericKey = "trim_scale", [Cheap, Light, NeverFails];
+        JsonbKey = "jsonb_key", [Costly, NeverFails];
+        VectorKey = "vector_key", [NeverFails];
+        GeometryKey = "geometry_key", [NeverFails];
+        GeographyKey = "geography_key", [NeverFails];
+        ToCollationKey = "to_collation_key", [TakesAnyFirst];
+        FromCollationKey = "from_collation_key", [TakesAnyFirst];
         // Only plans call these.
-        AsOfMatch = "as_of_match", [];
-        ColumnType = "column_type", [Light, KeepsLetters];
+        AsOfMatch = "as_of_match", [NeverFails];
+        ColumnType = "column_type", [Light, KeepsLetters, NeverFails];
         FirstOfGroup = "first_of_group", [];
-        Identity = "identity", [Light];
-        NearestMatches = "nearest_matches", [];
+        Identity = "identity", [Light, NeverFails];
+        LongConstant = "long_constant", [NeverFails];
+        NestedConstant = "nested_constant", [NeverFails];
+        NearestMatches = "nearest_matches", [NeverFails];
         SubqueryOutcome = "subquery_outcome", [];
         // The coordinator or the session computes these. `HostFunction::kind` recognizes them.
         ObjectName = "object_name", [];

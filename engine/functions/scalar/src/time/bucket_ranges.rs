@@ -1,6 +1,7 @@
 //! What the buckets of a plain `time_bucket` say of the times in them: their first and last microsecond, and conditions on the
 //! time itself.
 
+use crate::scalar::kind::ScalarKind;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, Operator};
 use proto::Error;
@@ -74,8 +75,8 @@ pub fn implied_range(width: &ScalarValue, time: &Expr, op: Operator, bound: &Sca
 /// A call that `implied_range` understands: constant width, no further argument.
 pub fn plain_call(expr: &Expr) -> Option<(&ScalarValue, &Expr)> {
     let Expr::ScalarFunction(call) = expr else { return None };
-    match (call.func.name(), call.args.as_slice()) {
-        ("time_bucket", [Expr::Literal(width, _), time]) => Some((width, time)),
+    match (ScalarKind::of(&call.func), call.args.as_slice()) {
+        (ScalarKind::TimeBucket, [Expr::Literal(width, _), time]) => Some((width, time)),
         _ => None,
     }
 }

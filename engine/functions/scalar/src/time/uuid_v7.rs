@@ -2,6 +2,7 @@
 //! 1970; the 12 bits after its version hold the fraction of the millisecond.
 
 use crate::raise;
+use crate::scalar::kind::ScalarKind;
 use crate::scalar::{Call, Function};
 use crate::types::{INT4, TEXT, timestamptz};
 use arrow::array::{ArrayRef, AsArray, Int32Array, StringArray, TimestampMicrosecondArray};
@@ -54,7 +55,11 @@ pub fn time_of(uuid: Expr) -> Expr {
 /// The UUID of which `time` is the time in whole milliseconds.
 pub fn source_of(time: &Expr) -> Option<&Expr> {
     match time {
-        Expr::ScalarFunction(call) if matches!(call.name(), TIME | "uuid_timestamp") => call.args.first(),
+        Expr::ScalarFunction(call)
+            if matches!(ScalarKind::of(&call.func), ScalarKind::UuidTime | ScalarKind::UuidTimestamp) =>
+        {
+            call.args.first()
+        }
         _ => None,
     }
 }

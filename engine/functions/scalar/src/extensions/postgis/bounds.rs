@@ -1,4 +1,4 @@
-//! Boxes for joins. Two shapes that are in one of the relations here, or within a distance, have boxes that overlap.
+//! Boxes for joins. Two shapes that are in a relation with the property `BoxesOverlap`, or within a distance, have boxes that overlap.
 
 use crate::raise;
 use crate::scalar::{Call, Function};
@@ -17,35 +17,6 @@ const BOX_LENGTH: usize = 6;
 const IN_PLANE: &str = "planar_box";
 /// It lies around unit vectors, so it never wraps around.
 const ON_EARTH: &str = "spherical_box";
-
-/// What a function says about its first two arguments.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Closeness {
-    /// If it is true, their boxes overlap.
-    Meet,
-    /// If it is true, they are at most the third argument apart.
-    Within,
-    /// It is their distance.
-    Distance,
-}
-
-/// With the name of the function `(shape, margin)` that gives their boxes.
-pub fn closeness(function: &str) -> Option<(Closeness, &'static str)> {
-    Some(match function {
-        "boxes_overlap" | "box_contains_box" | "boxes_are_same" | "st_intersects" | "st_contains" | "st_within"
-        | "st_covers" | "st_coveredby" | "st_equals" | "st_touches" | "st_crosses" | "st_overlaps" => {
-            (Closeness::Meet, IN_PLANE)
-        }
-        "st_dwithin" => (Closeness::Within, IN_PLANE),
-        "st_distance" => (Closeness::Distance, IN_PLANE),
-        "geography_overlaps" | "geography_intersects" | "geography_covers" | "geography_coveredby" => {
-            (Closeness::Meet, ON_EARTH)
-        }
-        "geography_dwithin" => (Closeness::Within, ON_EARTH),
-        "geography_distance" | "geography_nearness" | "st_distancesphere" => (Closeness::Distance, ON_EARTH),
-        _ => return None,
-    })
-}
 
 pub(super) fn functions() -> Vec<Function> {
     let result = || DataType::new_fixed_size_list(DataType::Float32, BOX_LENGTH as i32, false);
