@@ -27,7 +27,7 @@ const HOMES: &[Home] = &[
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/network/src/wire/"] },
     // DataFusion's walks are compiled again for each closure. The first two crates lie below `semantics`.
     Home {
-        words: &["TreeNode,", "TreeNode}", "TreeNode;", "_with_subqueries(", "map_subqueries(", "map_expressions("],
+        words: &["TreeNode,", "TreeNode}", "TreeNode;", "_with_subqueries(", "map_subqueries(", ".map_expressions("],
         homes: &["engine/functions/scalar/", "engine/resources/", "engine/semantics/src/plans/walk.rs"],
     },
     // They detach threads that are ending, which can crash the process. See `proto::shutdown`.
