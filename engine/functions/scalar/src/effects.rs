@@ -136,7 +136,7 @@ fn physical(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Facts {
 }
 
 impl Step {
-    fn of_call(function: &ScalarUDF, first_type: impl FnOnce() -> Option<DataType>) -> Step {
+    fn of_call(function: &ScalarUDF, first_type: impl Fn() -> Option<DataType>) -> Step {
         let is_exact = |ty: DataType| ty.is_integer() || matches!(ty, DataType::Decimal128(..));
         match ScalarKind::of(function) {
             kind if kind.has(ScalarProperty::NeverFails) => Step::Total,
