@@ -1,4 +1,4 @@
--- What is in the directories beside this file: see tests/it/compat.rs.
+-- What is in the directories beside this file: see tests/it/compat/mod.rs.
 CREATE ROLE reader LOGIN PASSWORD 'readpass';
 CREATE ROLE owner1 LOGIN PASSWORD 'ownerpass' CREATEDB;
 CREATE TABLE sites (id integer PRIMARY KEY, name text NOT NULL, opened date, note varchar(40));
