@@ -66,7 +66,7 @@ impl<'a> Number<'a> {
         Some(Number { negative, exponent, scale, pairs: pairs.strip_suffix(&[mask])? })
     }
 
-    /// From 0 to 99 each.
+    /// Returns its digits in pairs, each from 0 to 99.
     pub fn pairs(&self) -> impl ExactSizeIterator<Item = u8> + DoubleEndedIterator {
         let mask = if self.negative { 0xff } else { 0 };
         self.pairs.iter().map(move |pair| (pair ^ mask).wrapping_sub(1))

@@ -130,7 +130,7 @@ pub struct ViewMaker {
 }
 
 impl ViewMaker {
-    /// Of `digits * 10^-scale`.
+    /// Returns the view of `digits * 10^-scale`.
     #[inline(always)]
     pub fn of_digits(&mut self, digits: i128, scale: u16) -> u128 {
         if let Ok(digits) = i64::try_from(digits)
@@ -154,7 +154,7 @@ impl ViewMaker {
         self.of_written(|out| out.extend_from_slice(bytes))
     }
 
-    /// Of the bytes that `write` appends.
+    /// Returns the view of the bytes that `write` appends.
     #[inline(never)]
     pub fn of_written(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> u128 {
         if self.open.len() >= BUFFER_BYTES {

@@ -80,7 +80,7 @@ impl Encryption {
     /// A client's connection to a data node.
     ///
     /// # Errors
-    /// Of the handshake; for a client that speaks no TLS where it is demanded. One on the same machine need not.
+    /// The handshake fails, or a client on another machine speaks no TLS where that is demanded.
     pub(crate) async fn accept_client(&self, socket: TcpStream) -> io::Result<Socket> {
         let Some(tls) = &self.tls else { return Ok(Socket::Plain(socket)) };
         let mut first = [0];

@@ -103,7 +103,7 @@ impl Identity {
     /// What somebody would have against it who looks for this host, or for a member.
     ///
     /// # Errors
-    /// In words.
+    /// The error is a sentence for the operator.
     pub fn check(&self, name: &str) -> std::result::Result<(), String> {
         let roots = self.authorities().map_err(|error| error.message)?.ok_or("there is no CA in the file")?;
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();

@@ -22,7 +22,7 @@ pub struct ClientPolicy {
 }
 
 impl ClientPolicy {
-    /// For a server that shows this certificate.
+    /// Returns the configuration of a server that shows this certificate.
     pub(super) fn server_config(
         &self,
         shown: &Arc<dyn ResolvesServerCert>,

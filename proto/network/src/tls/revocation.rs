@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{CertificateError, DistinguishedName, Error};
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::revocation_list::CertificateRevocationList;
 
-/// By the encoded name of the issuer.
+/// The lists of revoked certificates, by the encoded name of their issuer.
 #[derive(Debug)]
 pub(super) struct Revocations(BTreeMap<Vec<u8>, List>);
 

@@ -13,7 +13,7 @@ use tokio_rustls::rustls::{CommonState, ProtocolVersion};
 
 pub enum Socket {
     Plain(TcpStream),
-    /// With what passwords can be bound to.
+    /// The second field is what SCRAM can bind a password to.
     Tls(Box<TlsStream<TcpStream>>, Option<Binding>),
 }
 

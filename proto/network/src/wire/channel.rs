@@ -15,7 +15,7 @@ use tonic::transport::Endpoint;
 /// that does not is cut off. As there is always something to acknowledge, a ping or a probe, it is noticed within two seconds.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_millis(1200);
-/// Between the probes of the system, which it sends when there is nothing else.
+/// The operating system probes an idle connection at this interval.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a busy peer may take for the answer to a ping.

@@ -1,4 +1,4 @@
-//! Between the wire's messages and our types.
+//! Converts between the wire's messages and our types.
 
 use super::v1;
 use proto::data_node::SIMILARITY_THRESHOLDS;

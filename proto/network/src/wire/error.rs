@@ -7,7 +7,7 @@ use proto::error::Obstacle;
 use proto::{Error, MESSAGE_BYTES_MAX, Reaction, SqlState};
 use tonic::{Code, Status};
 
-/// Of each text of an error; what is longer is cut. Errors quote values, and PostgreSQL quotes them whole.
+/// Each text of an error is cut at this length. Errors quote values, and PostgreSQL quotes them whole.
 const TEXT_BYTES_MAX: usize = 1 << 20;
 /// What a client must take of headers: four such texts in base64. Beyond its limit HTTP/2 drops the error, and far beyond it
 /// the connection, with everybody's calls.

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 /// One is on its way while the node syncs its log for the other.
 const CALLS_MAX: usize = 2;
 const ROUNDS_MAX: usize = 1024;
-/// Of several; a single one may have as much as a message can.
+/// Rounds are sent together up to this size. A single one may be as large as a message.
 const ROUNDS_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 4;
 
 #[derive(Clone)]
@@ -119,7 +119,7 @@ impl Queue {
         Entered::Waits(answered)
     }
 
-    /// For a call that is free now; without anybody who waits, it is one less.
+    /// Takes the rounds for a call that has just become free. If none is waiting, that call ends.
     fn next_batch(&mut self) -> Vec<Waiting> {
         let mut bytes = 0;
         let mut fits = |one: &Waiting| {

@@ -160,7 +160,7 @@ fn outgoing(queued: mpsc::Receiver<Call>, callers: Arc<Mutex<Callers>>) -> impl 
     })
 }
 
-/// Until the stream breaks.
+/// Hands each reply to its caller until the stream breaks.
 async fn deliver(mut replies: Streaming<CallReply>, callers: &Mutex<Callers>) -> Status {
     loop {
         match replies.message().await {

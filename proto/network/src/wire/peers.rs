@@ -40,9 +40,9 @@ const WINDOW_BYTES: u32 = 4 << 20;
 const PART_BYTES: usize = 2 << 20;
 /// Parts between the sender and the connection.
 const PARTS_AHEAD: usize = 16;
-/// Between two readings of the other coordinator's clock.
+/// The other coordinator's clock is read at this interval.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
-/// Between two readings of its health.
+/// Its health is read at this interval.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Hears what other coordinators say on `listener`, until `shutdown` completes. Gateways go to `applicants`.

@@ -18,7 +18,7 @@ const LATERAL_ROWS_MAX: usize = 8192;
 #[derive(Default)]
 pub struct Found {
     outer: VecDeque<RecordBatch>,
-    /// For each outer row, a place in `parts`. `None`: it needs no inner rows.
+    /// The place in `parts` of each outer row, or `None` if the row needs no inner rows.
     of: VecDeque<Option<usize>>,
     /// Rows of one of the `results`.
     parts: Vec<(usize, Range<usize>)>,

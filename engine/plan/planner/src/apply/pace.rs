@@ -14,7 +14,7 @@ const RESULT_BYTES: usize = 8 << 20;
 pub const RUNS_PER_PLAN: usize = 6;
 /// A first batch that takes less has mostly been planned, so the next size is skipped.
 const PLANNING_TIME: Duration = Duration::from_millis(15);
-/// For a busy machine.
+/// A batch gets this much more time, in case the machine is busy.
 const SPARE_TIME: Duration = Duration::from_millis(40);
 /// After a slow batch, this many times its rows run alone. That bounds the share of the time which is lost to further tries.
 const BACK_OFF: usize = 4;

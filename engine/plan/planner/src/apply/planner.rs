@@ -1,4 +1,4 @@
-//! From the logical node to the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
+//! Turns the logical node into the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
 //! statement.
 
 use crate::apply::exec::ApplyExec;

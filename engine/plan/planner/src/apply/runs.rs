@@ -153,7 +153,7 @@ impl Run<'_> {
     /// All rows of the inner plan for one outer row.
     ///
     /// # Errors
-    /// Of execution; 21000 for a second row where a value is wanted.
+    /// Execution fails, or with `21000` there is a second row where one value is wanted.
     pub async fn single(&self, row: RecordBatch) -> Result<Part> {
         let inner = self.inner;
         let allowed = shortcuts(inner.original.state.config_options());
@@ -271,7 +271,7 @@ impl Run<'_> {
     /// Plans and runs a part of a batch.
     ///
     /// # Errors
-    /// Of planning and execution.
+    /// Planning or execution fails.
     pub async fn once(&self, plan: &LogicalPlan, bounds: Bounds) -> Result<RecordBatch> {
         self.runs_count.add(1);
         let plan = self.inner.plans.planned(plan, &self.inner.original.state, true).await?;

@@ -45,7 +45,7 @@ pub struct Work {
     converter: RowConverter,
     reuses: bool,
     memo: Memo,
-    /// Of rows that are on their way.
+    /// Accounts for the rows that were taken in and are not yet passed on.
     memory: MemoryReservation,
     /// As [`crate::apply::ApplyExec::counts`].
     counts: [Count; 3],
@@ -62,7 +62,7 @@ struct Waiting {
 /// The first of the waiting rows, and what they need.
 #[derive(Default)]
 struct Piece {
-    /// For each row, a place in `parts`. `None`: it needs no inner rows.
+    /// The place in `parts` of each row, or `None` if the row needs no inner rows.
     of: Vec<Option<usize>>,
     /// `None` for those that need a run.
     parts: Vec<Option<Part>>,

@@ -102,7 +102,7 @@ struct ChargedBody {
 /// A wait for the client.
 struct Pause {
     over: Pin<Box<Sleep>>,
-    /// That of the share when the wait began.
+    /// The share's count of refusals when the wait began.
     refusals_count: u64,
     received_bytes: usize,
 }

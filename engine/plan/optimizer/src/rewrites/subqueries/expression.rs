@@ -6,7 +6,7 @@ use crate::rewrites::subqueries::columns::extended;
 use crate::rewrites::subqueries::guard::{Tried, asked, both, only_where};
 use crate::rewrites::subqueries::node::{Apply, Kind, Parts};
 use crate::rewrites::subqueries::orders::Orders;
-use crate::rewrites::subqueries::outer::{bound, from_inside, once, once_if_read, used};
+use crate::rewrites::subqueries::outer::{as_scalar_subquery, bound, from_inside, once_if_read, used};
 use crate::rewrites::subqueries::outer_order::{Reader, stops_recursion};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Asking, Numbers, has_fixed_rows};
@@ -92,7 +92,7 @@ pub struct Asked {
     pub negated: bool,
 }
 
-pub fn has(expr: &Expr) -> bool {
+pub fn has_subquery(expr: &Expr) -> bool {
     let nested = |part: &Expr| {
         matches!(part, Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_))
     };
@@ -127,7 +127,7 @@ impl<'a> Lifter<'a> {
 
     /// `expr` without sub-queries that would have to run more than once.
     pub fn expr(&self, expr: Expr, place: &mut Place<'_>) -> Result<Expr> {
-        if !has(&expr) {
+        if !has_subquery(&expr) {
             return Ok(expr);
         }
         match expr {
@@ -137,7 +137,7 @@ impl<'a> Lifter<'a> {
             }
             Expr::Exists(_) | Expr::InSubquery(_) | Expr::SetComparison(_) => self.answer(&expr, place),
             Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) => {
-                let left = self.deciding(*left, has(&right), place)?;
+                let left = self.deciding(*left, has_subquery(&right), place)?;
                 let is_open =
                     if op == Operator::And { left.clone().is_not_false() } else { left.clone().is_not_true() };
                 let truth = place.truth;
@@ -147,7 +147,7 @@ impl<'a> Lifter<'a> {
             Expr::Case(case) => self.case(case, place),
             Expr::ScalarFunction(mut call) if ScalarKind::of(&call.func) == ScalarKind::Coalesce => {
                 let (mut tried, mut args) = (Tried::default(), Vec::with_capacity(call.args.len()));
-                let last = call.args.iter().rposition(has);
+                let last = call.args.iter().rposition(has_subquery);
                 for (at, arg) in call.args.into_iter().enumerate() {
                     let arg = self.deciding(arg, Some(at) < last, &mut place.guarded(tried.then(None)))?;
                     tried.failed(arg.clone().is_not_null());
@@ -211,11 +211,14 @@ impl<'a> Lifter<'a> {
         let (mut tried, mut branches) = (Tried::default(), Vec::with_capacity(case.when_then_expr.len()));
         for (when, then) in case.when_then_expr {
             // A guard repeats all earlier conditions, so only the parts that need one get it.
-            let is_plain = !has(&when) && expr_may(Rewrite::Repeat, &when, place.input.schema());
+            let is_plain = !has_subquery(&when) && expr_may(Rewrite::Repeat, &when, place.input.schema());
             let when = if is_plain { *when } else { self.deciding(*when, true, &mut place.guarded(tried.then(None)))? };
             let condition = asked(operand.as_deref(), &when);
-            let then =
-                if has(&then) { self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))? } else { *then };
+            let then = if has_subquery(&then) {
+                self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))?
+            } else {
+                *then
+            };
             tried.failed(condition);
             branches.push((Box::new(when), Box::new(then)));
         }
@@ -367,7 +370,7 @@ impl<'a> Lifter<'a> {
         if used(&inner, place.input.schema())?.is_empty() {
             let is_volatile = !plan_may(Rewrite::Repeat, &inner);
             if place.guard.is_none() && !(is_volatile && place.waits) {
-                return Ok(once(inner));
+                return Ok(as_scalar_subquery(inner));
             }
             if !is_volatile && all_nodes(&inner, |node| !node.expressions().iter().any(calls_session)) {
                 return once_if_read(inner, self.numbers.next());
@@ -393,7 +396,7 @@ impl<'a> Lifter<'a> {
     pub fn apply(&self, outer: LogicalPlan, inner: LogicalPlan, kind: Kind, guard: Option<Column>) -> Result<Apply> {
         let keys = used(&inner, outer.schema())?;
         let why = match self.unnest {
-            _ if keys.is_empty() => "the sub-query runs once, when a row needs it",
+            _ if keys.is_empty() => "the sub-query runs as_scalar_subquery, when a row needs it",
             _ if self.is_in_turn => "a join would not take the outer rows in their order",
             true => unnest::obstacle(&inner, outer.schema(), self.tables)?,
             false => "unnesting is off",

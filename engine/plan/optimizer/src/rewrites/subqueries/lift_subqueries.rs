@@ -10,11 +10,11 @@
 use crate::rewrites::order::sort_before_sets::sort_before_sets;
 use crate::rewrites::subqueries::columns::{narrowed, reads_only};
 use crate::rewrites::subqueries::endless::{led_by_recursion, limits_joined_recursion};
-use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has, inside};
+use crate::rewrites::subqueries::expression::{Asked, Lifter, Place, has_subquery, inside};
 use crate::rewrites::subqueries::join_as_of::join_as_of;
 use crate::rewrites::subqueries::node::Kind;
 use crate::rewrites::subqueries::orders::{LookupJoin, Orders};
-use crate::rewrites::subqueries::outer::{from_inside, from_outside, once, used};
+use crate::rewrites::subqueries::outer::{as_scalar_subquery, from_inside, from_outside, used};
 use crate::rewrites::subqueries::outer_order::{OuterOrder, Reader, Way, ordered_side};
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::{self, Reach};
@@ -42,7 +42,7 @@ use tree::stack::with_large_stack;
 
 pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Tables) -> Result<LogicalPlan> {
     let orders = Orders::of(&plan, tables);
-    if !concerned(&plan, &orders)? {
+    if !needs_lifting(&plan, &orders)? {
         return Ok(plan);
     }
     // No sort could pass the joins later. The sets that are made of LATERAL sides get their turn after this rule.
@@ -70,13 +70,13 @@ pub fn lift_subqueries(plan: LogicalPlan, config: &ConfigOptions, tables: &Table
     }
 }
 
-fn concerned(plan: &LogicalPlan, orders: &Orders<'_>) -> Result<bool> {
+fn needs_lifting(plan: &LogicalPlan, orders: &Orders<'_>) -> Result<bool> {
     plan.exists(|node| {
         let may_change =
             |join: &Join| as_of::is_marked(join) || orders.has_order(&join.left) || orders.has_order(&join.right);
         Ok(matches!(node, LogicalPlan::Join(join) if may_change(join))
             || matches!(node, LogicalPlan::Subquery(_))
-            || any_expr(node, has)
+            || any_expr(node, has_subquery)
             || limits_joined_recursion(node, orders.tables))
     })
 }
@@ -159,7 +159,7 @@ impl Lifter<'_> {
             let columns = join.schema.columns().into_iter().map(Expr::Column).collect();
             return projected(self.without_joins().lateral(led, wanted)?, columns);
         }
-        let has_subqueries = matches!(node, LogicalPlan::Join(_)) || any_expr(&node, has);
+        let has_subqueries = matches!(node, LogicalPlan::Join(_)) || any_expr(&node, has_subquery);
         let way = if has_subqueries { reader.way(&node, self.orders) } else { Way::Any };
         let lifter = self.in_turn(way == Way::InTurn);
         match node {
@@ -181,18 +181,18 @@ impl Lifter<'_> {
 
     /// A LIMIT or an OFFSET that is computed from rows becomes one sub-query, which runs before the limited rows are read.
     fn count(&self, count: Expr) -> Result<Transformed<Expr>> {
-        if !has(&count) && !count.contains_outer() {
+        if !has_subquery(&count) && !count.contains_outer() {
             return Ok(Transformed::no(count));
         }
         let row = projected(LogicalPlanBuilder::empty(true).build()?, vec![count.alias(self.numbers.name())])?;
-        Ok(Transformed::yes(once(self.plan(row, Reader::EXPRESSION)?)))
+        Ok(Transformed::yes(as_scalar_subquery(self.plan(row, Reader::EXPRESSION)?)))
     }
 
     /// For an operator whose input number `at` must keep its order.
     fn sorted_again(&self, mut node: LogicalPlan, at: usize, wanted: &[Expr]) -> Result<LogicalPlan> {
         // No condition could pass the numbering of the rows later.
         if let LogicalPlan::Filter(filter) = node {
-            let (nested, plain) = split_conjunction_owned(filter.predicate).into_iter().partition(has);
+            let (nested, plain) = split_conjunction_owned(filter.predicate).into_iter().partition(has_subquery);
             node = filtered(filtered(Arc::unwrap_or_clone(filter.input), plain)?, nested)?;
         }
         let (columns, (rows, order)) = (node.schema().columns(), OuterOrder::of(&node, at, &self.numbers)?);
@@ -252,7 +252,8 @@ impl Lifter<'_> {
     /// Conditions that need no sub-query come first, then joins, then what must be run for each row that is left.
     fn filter(&self, filter: Filter, wanted: &[Expr]) -> Result<LogicalPlan> {
         let columns = filter.input.schema().columns();
-        let (nested, plain): (Vec<_>, Vec<_>) = split_conjunction_owned(filter.predicate).into_iter().partition(has);
+        let (nested, plain): (Vec<_>, Vec<_>) =
+            split_conjunction_owned(filter.predicate).into_iter().partition(has_subquery);
         let mut input = filtered(Arc::unwrap_or_clone(filter.input), plain)?;
         let mut rest = Vec::new();
         for condition in nested {
@@ -287,7 +288,7 @@ impl Lifter<'_> {
 
     /// DataFusion computes VALUES while it plans. With sub-queries, each row is a SELECT.
     fn values(&self, values: Values) -> Result<LogicalPlan> {
-        if !values.values.iter().flatten().any(|cell| has(cell) || cell.contains_outer()) {
+        if !values.values.iter().flatten().any(|cell| has_subquery(cell) || cell.contains_outer()) {
             return Ok(LogicalPlan::Values(values));
         }
         let names = values.schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
@@ -310,7 +311,7 @@ impl Lifter<'_> {
 
     fn join(&self, join: Join, wanted: &[Expr]) -> Result<LogicalPlan> {
         let lateral = !used(&join.right, join.left.schema())?.is_empty();
-        let nested = join.filter.as_ref().is_some_and(has);
+        let nested = join.filter.as_ref().is_some_and(has_subquery);
         match (lateral, nested, join.join_type) {
             (false, false, _) if as_of::is_marked(&join) => {
                 // It checks the conditions, whichever form is taken.
@@ -329,7 +330,7 @@ impl Lifter<'_> {
             (false, true, JoinType::Inner) => {
                 // What an inner join asks may be asked above it.
                 let conditions = join.filter.into_iter().flat_map(split_conjunction_owned);
-                let (nested, plain): (Vec<_>, Vec<_>) = conditions.partition(has);
+                let (nested, plain): (Vec<_>, Vec<_>) = conditions.partition(has_subquery);
                 let filter = conjunction(plain);
                 let input = Arc::new(LogicalPlan::Join(Join { filter, ..join }));
                 let predicate = conjunction(nested);
@@ -383,7 +384,7 @@ impl Lifter<'_> {
         }
         conditions.retain(|condition| !matches!(condition, Expr::Literal(ScalarValue::Boolean(Some(true)), _)));
         let keeps_all = join.join_type == JoinType::Inner || conditions.is_empty();
-        if self.unnest && keeps_all && !conditions.iter().any(has) {
+        if self.unnest && keeps_all && !conditions.iter().any(has_subquery) {
             let joined = match unnest::repeated(&left, &right, &self.numbers)? {
                 None if join.join_type == JoinType::Inner => unnest::computed(&asking, &right)?,
                 repeated => repeated,

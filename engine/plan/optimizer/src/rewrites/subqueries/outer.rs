@@ -90,8 +90,8 @@ pub fn from_outside(expr: Expr, outer: &DFSchema) -> Result<Expr> {
     })
 }
 
-/// A sub-query that is run once.
-pub fn once(plan: LogicalPlan) -> Expr {
+/// Makes an expression of a plan with one value. DataFusion runs it once for the whole statement.
+pub fn as_scalar_subquery(plan: LogicalPlan) -> Expr {
     let outer_ref_columns = plan.all_out_ref_exprs();
     Expr::ScalarSubquery(Subquery { subquery: Arc::new(plan), outer_ref_columns, spans: Spans::new() })
 }
@@ -103,7 +103,7 @@ pub fn once_if_read(inner: LogicalPlan, number: usize) -> Result<Expr> {
         node => node_may(Rewrite::Speculate, node),
     };
     if has_one_row(&inner) && all_nodes(&inner, is_safe) {
-        return Ok(once(inner));
+        return Ok(as_scalar_subquery(inner));
     }
     let field = Arc::clone(inner.schema().field(0));
     let apply = Apply::new(Parts {
@@ -117,7 +117,7 @@ pub fn once_if_read(inner: LogicalPlan, number: usize) -> Result<Expr> {
         repeatable: true,
         why: "the sub-query may fail only if its value is needed",
     })?;
-    Ok(typed_like(functions::call(OUTCOME, vec![once(apply.node())]), &field))
+    Ok(typed_like(functions::call(OUTCOME, vec![as_scalar_subquery(apply.node())]), &field))
 }
 
 /// `plan` with the values of `keys`, columns of a query around it, in the place of their names. They will be in a row of
@@ -129,7 +129,7 @@ pub fn bound(plan: LogicalPlan, keys: &[Column], schema: SchemaRef, number: usiz
             Some(at) => {
                 let name = format!("{MARK}outer{number}");
                 let row = LogicalPlanBuilder::scan(name, Arc::clone(&source), Some(vec![at]))?.build()?;
-                Ok(Transformed::yes(once(row)))
+                Ok(Transformed::yes(as_scalar_subquery(row)))
             }
             None => Ok(Transformed::no(part)),
         },

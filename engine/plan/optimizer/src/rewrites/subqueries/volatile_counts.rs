@@ -3,7 +3,7 @@
 
 use crate::rewrites::effects::keep_effects::has_effects;
 use crate::rewrites::subqueries::columns::extended;
-use crate::rewrites::subqueries::expression::has;
+use crate::rewrites::subqueries::expression::has_subquery;
 use crate::rewrites::subqueries::guard::only_where;
 use crate::rewrites::subqueries::outer::{from_inside, from_outside};
 use crate::rewrites::subqueries::unnest::Numbers;
@@ -51,6 +51,6 @@ fn counts_of(mut plan: &LogicalPlan) -> Option<(&MaterializedCte, &Projection)> 
     let LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(shared)) = plan else { return None };
     let LogicalPlan::SubqueryAlias(row) = shared.cte.as_ref() else { return None };
     let LogicalPlan::Projection(counts) = row.input.as_ref() else { return None };
-    let reads_nothing = matches!(*counts.input, LogicalPlan::EmptyRelation(_)) && !counts.expr.iter().any(has);
+    let reads_nothing = matches!(*counts.input, LogicalPlan::EmptyRelation(_)) && !counts.expr.iter().any(has_subquery);
     (shared.name == VOLATILE_COUNTS && reads_nothing && !has_effects(&shared.cte)).then_some((shared, counts))
 }

@@ -2,7 +2,7 @@
 //! down, and must not fail for an outer row that they drop.
 
 use crate::rewrites::subqueries::columns::reads_only;
-use crate::rewrites::subqueries::expression::has;
+use crate::rewrites::subqueries::expression::has_subquery;
 use crate::rewrites::subqueries::tables::Tables;
 use crate::rewrites::subqueries::unnest::exchanged;
 use datafusion::common::tree_node::{Transformed, TransformedResult};
@@ -17,7 +17,8 @@ use semantics::plans::{TreeWalk, filtered};
 pub fn of_input(node: &LogicalPlan, wanted: &[Expr], at: usize) -> Vec<Expr> {
     let input = node.inputs()[at].schema();
     let with_own = |own: Option<&Expr>| {
-        let is_plain = |part: &&Expr| !has(part) && !part.contains_outer() && may(Rewrite::Repeat, part, input);
+        let is_plain =
+            |part: &&Expr| !has_subquery(part) && !part.contains_outer() && may(Rewrite::Repeat, part, input);
         let own = own.into_iter().flat_map(split_conjunction).filter(is_plain);
         own.chain(wanted).filter(|condition| reads_only(condition, input)).cloned().collect()
     };

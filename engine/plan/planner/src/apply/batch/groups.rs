@@ -17,7 +17,7 @@ use datafusion::logical_expr::{
 use functions::internal::column_type::typed_like;
 use functions::keys::canonical::{CANONICAL, has_intervals};
 use optimizer::rewrites::subqueries::answer::{grouped, over_no_rows};
-use optimizer::rewrites::subqueries::outer::once;
+use optimizer::rewrites::subqueries::outer::as_scalar_subquery;
 use semantics::plans::in_order::is_in_order;
 use semantics::plans::{TreeWalk, any_node};
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl Rewriter<'_> {
             let otherwise = match over_no_rows(call) {
                 Some(None) => continue,
                 Some(Some(value)) => value,
-                None => once(grouped(LogicalPlan::EmptyRelation(none.clone()), vec![call.clone()])?),
+                None => as_scalar_subquery(grouped(LogicalPlan::EmptyRelation(none.clone()), vec![call.clone()])?),
             };
             let (_, field) = value.to_field(groups.schema.as_ref())?;
             *value = typed_like(when(number.clone().is_not_null(), value.clone()).otherwise(otherwise)?, &field);

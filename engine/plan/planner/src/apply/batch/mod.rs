@@ -109,7 +109,7 @@ impl BatchPlan {
     /// The inner rows for each row of `outer`. Those with `None` are few, and need a run of their own.
     ///
     /// # Errors
-    /// Of planning and execution, also where runs for single rows would have none.
+    /// Planning or execution fails. That can happen even where runs for single rows would succeed.
     pub async fn run(&self, outer: &RecordBatch, run: &Run<'_>) -> Result<Vec<Option<Part>>> {
         let count = outer.num_rows();
         let mut columns = vec![Arc::new(Int32Array::from_iter_values(0..count as i32)) as ArrayRef];

@@ -70,7 +70,7 @@ impl Numbered {
         Expr::Column(self.number.clone())
     }
 
-    /// With `exprs` as its own columns.
+    /// Returns the same rows with `exprs` as their own columns.
     pub(super) fn projected(self, exprs: impl IntoIterator<Item = Expr>, names: Vec<Column>) -> Result<Numbered> {
         let mut exprs = exprs.into_iter().zip(names).map(named).chain([self.number()]).collect::<Vec<_>>();
         exprs.extend(self.values.iter().cloned().map(Expr::Column));
@@ -236,7 +236,7 @@ impl<'a> Rewriter<'a> {
         Ok((plan, vec![place]))
     }
 
-    /// For an operator that makes several rows of one, in order.
+    /// Keeps the order in which an operator makes several rows of one.
     fn as_they_come(&mut self, mut rows: Numbered) -> Result<Numbered> {
         let (plan, place) = self.with_places(rows.plan, None, Vec::new())?;
         rows.order.push(place);

@@ -44,7 +44,7 @@ pub(super) struct Widening {
     key_max: i64,
     rows_count: usize,
     ascends: bool,
-    /// From the near end to the first guess. It is what has served most numbers of an earlier batch.
+    /// The distance from the near end of the range to the first guess. It is what has served most numbers of an earlier batch.
     width: AtomicI64,
 }
 

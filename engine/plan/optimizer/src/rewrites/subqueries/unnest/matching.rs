@@ -11,7 +11,7 @@
 use super::{Asking, Pulled, Reach, Wanted, exchanged, has_fixed_rows, pulled};
 use crate::rewrites::subqueries::answer::{Question, grouped};
 use crate::rewrites::subqueries::columns::MARK;
-use crate::rewrites::subqueries::outer::{from_outside, once};
+use crate::rewrites::subqueries::outer::{as_scalar_subquery, from_outside};
 use aggregates::Kind;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result, ScalarValue, TableReference};
@@ -132,7 +132,7 @@ fn not_before(input: &DFSchema, question: &Question, inner: &LogicalPlan) -> Res
         if times && is_latest(inner, &output)? && has_fixed_rows(inner) {
             let least = format!("{MARK}least");
             let least = grouped(inner.clone(), vec![Kind::Min.call(Expr::Column(output)).alias(least)])?;
-            return Ok(Some(value.clone().gt_eq(once(least))));
+            return Ok(Some(value.clone().gt_eq(as_scalar_subquery(least))));
         }
     }
     Ok(None)
@@ -209,7 +209,7 @@ pub fn mark(
     let seen = when(column(&rows).eq(lit(0_i64)), lit(0_i32))
         .when(column(&known).eq(column(&rows)), lit(1_i32))
         .otherwise(lit(2_i32))?;
-    let seen = once(projected(counted, vec![seen.alias(format!("{MARK}seen"))])?);
+    let seen = as_scalar_subquery(projected(counted, vec![seen.alias(format!("{MARK}seen"))])?);
     let unknown = seen.clone().eq(lit(2_i32)).or(seen.gt(lit(0_i32)).and(value.clone().is_null()));
     let null = Expr::Literal(ScalarValue::Boolean(None), None);
     let answer = when(mark, lit(true)).when(unknown, null).otherwise(lit(false))?;
