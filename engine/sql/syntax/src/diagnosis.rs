@@ -17,6 +17,17 @@ const ITEM_TOKENS_MAX: usize = 4000;
 const NEAR: &str = "syntax error at or near ";
 const AT_END: &str = "syntax error at end of input";
 
+/// Each entry has the word before the one that is refused, if that matters, the refused word, and the hint.
+const OTHER_SPELLINGS: &[(&str, &str, &str)] = &[
+    ("", "VALUE", "Write VALUES."),
+    ("", "SAMPLE", "Write TABLESAMPLE BERNOULLI."),
+    ("", "ENGINE", "Leave the clause out."),
+    ("TEMP", "MATERIALIZED", "Create a temporary view or a temporary table."),
+    ("TEMPORARY", "MATERIALIZED", "Create a temporary view or a temporary table."),
+    ("REPLACE", "TABLE", "Run DROP TABLE IF EXISTS first."),
+    ("IF", "NOT", "This statement has no IF NOT EXISTS. For a view, write CREATE OR REPLACE VIEW."),
+];
+
 pub(crate) fn syntax_error(message: impl Into<String>) -> Error {
     Error::new(SqlState::SYNTAX_ERROR, message)
 }
@@ -47,7 +58,10 @@ pub(crate) fn diagnose(sql: &str, tokens: &[Token], error: Error) -> Error {
         None => return positioned(sql, error),
     };
     let error = match judge(tokens).or_else(|| judge(&with_short_lists(tokens, error.location))) {
-        Some(Verdict::Invalid(token)) => Error { hint: error.hint, ..invalid(sql, tokens, token) },
+        Some(Verdict::Invalid(token)) => {
+            let hint = error.hint.or_else(|| right_spelling(tokens, token.as_ref()?).map(Into::into));
+            Error { hint, ..invalid(sql, tokens, token) }
+        }
         Some(Verdict::Unsupported(refusal)) => refusal,
         Some(Verdict::Valid { kind }) => {
             Error { location: error.location, ..Error::unsupported(format!("{place} of {kind}")).hint(HINT) }
@@ -55,6 +69,14 @@ pub(crate) fn diagnose(sql: &str, tokens: &[Token], error: Error) -> Error {
         None => Error { location: error.location, ..Error::unsupported(place).hint(UNDECIDED_HINT) },
     };
     positioned(sql, error)
+}
+
+/// Returns the hint for a spelling of another database, at whose token `stop` PostgreSQL's grammar has stopped.
+fn right_spelling(tokens: &[Token], stop: &Token) -> Option<&'static str> {
+    let before = tokens.iter().rfind(|token| token.start < stop.start)?;
+    let (.., hint) =
+        OTHER_SPELLINGS.iter().find(|(first, word, _)| stop.is(word) && (first.is_empty() || before.is(first)))?;
+    Some(hint)
 }
 
 /// Leaves out each expression or row that stands between two commas, unless the parser has stopped in it. That changes no verdict.
@@ -101,6 +123,19 @@ mod tests {
             let error = parse(sql).unwrap_err();
             assert_eq!((error.code.as_str(), error.message), ("0A000", format!("{feature} is not supported yet")));
             assert!(error.hint.is_some(), "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_spelling_of_another_database_gets_a_hint() {
+        for (sql, hint) in [
+            ("INSERT INTO t (a) value (1)", "VALUES"),
+            ("SELECT * FROM t s SAMPLE (10)", "TABLESAMPLE"),
+            ("CREATE OR REPLACE TABLE t (a int)", "DROP TABLE"),
+            ("CREATE VIEW IF NOT EXISTS v AS SELECT 1", "OR REPLACE"),
+        ] {
+            let error = parse(sql).unwrap_err();
+            assert!(error.hint.as_ref().is_some_and(|own| own.contains(hint)), "{sql}: {error:?}");
         }
     }
 
