@@ -274,6 +274,7 @@ async fn a_driver_chooses_its_database_after_it_has_logged_in() {
 async fn settings_hold_everywhere_and_clients_that_have_gone_take_no_seats() {
     let cluster = Cluster::start_with(Shape::Embedded, &["--connections-max", "5"]).await;
     let mut client = Client::connect(address(&cluster)).await;
+    client.log_in("postgres", "").await.unwrap();
     let set = client.begin().await;
     client.update("SET application_name = 'mine'", Some(&set)).await.unwrap();
     client.end(&set, true).await.unwrap();

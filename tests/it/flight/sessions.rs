@@ -17,16 +17,15 @@ async fn clients_without_a_token_share_no_session() {
     let (cluster, _) = start().await;
     let (mut first, mut second) = (Client::connect(address(&cluster)).await, Client::connect(address(&cluster)).await);
     first.update("CREATE TABLE t (id bigint PRIMARY KEY)", None).await.unwrap();
-    let set = first.begin().await;
-    first.update("SET application_name = 'first'", Some(&set)).await.unwrap();
-    assert_ne!(text(&mut second, "SHOW application_name", None).await, "first");
-    first.end(&set, false).await.unwrap();
 
     // After a silent reconnect, the later statements would run as the login role, and commit by themselves.
     first.update("CREATE ROLE app", None).await.unwrap();
     for sql in ["SET ROLE app", "BEGIN"] {
         assert!(first.update(sql, None).await.unwrap_err().message().ends_with("[0A000]"), "{sql}");
     }
+    let set = first.begin().await;
+    assert!(first.update("SET ROLE app", Some(&set)).await.unwrap_err().message().ends_with("[0A000]"));
+    first.end(&set, false).await.unwrap();
     assert_eq!(text(&mut first, "SELECT current_user::text", None).await, "postgres");
     first.update("INSERT INTO t VALUES (1)", None).await.unwrap();
     assert_eq!(second.number("SELECT count(*) FROM t").await, 1);

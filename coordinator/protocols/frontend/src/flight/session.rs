@@ -338,15 +338,15 @@ impl Session {
             self.failed(place).await;
             return Err(error);
         }
+        // Within a transaction, a local setting cannot be told from one that would outlast the commit.
+        if !self.access.has_token && place.worker().sql_session().own_settings().values().any(|value| !value.is_empty())
+        {
+            place.worker().sql_session().fail().await;
+            return self.check_token("changing a setting");
+        }
         let status = place.worker().sql_session().transaction_status();
         match place {
-            Place::Own(mut taken) if status == TransactionStatus::Idle => {
-                let (lent, now) = (&taken.settings, taken.worker.sql_session().own_settings());
-                if now.iter().any(|(name, value)| !value.is_empty() && lent.get(name) != Some(value)) {
-                    self.check_token("a lasting setting")?;
-                }
-                self.give_back(taken);
-            }
+            Place::Own(taken) if status == TransactionStatus::Idle => self.give_back(taken),
             Place::Own(taken) => {
                 self.check_token("BEGIN")?;
                 self.transactions.lock().insert(BY_SQL, Arc::new(Transaction::new(Some(taken))));
@@ -376,7 +376,7 @@ impl Session {
         }
         Err(Error::unsupported(format!("{state} in a Flight session without a token"))
             .detail("gRPC reconnects silently, and the later statements would then run in a new session.")
-            .hint("Log in with a handshake and send its token, or use the action BeginTransaction."))
+            .hint("Log in with a handshake and send its token. For a transaction, the action BeginTransaction also works."))
     }
 
     /// A statement has failed, and what it did is taken back.
