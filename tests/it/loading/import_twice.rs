@@ -90,6 +90,19 @@ async fn a_corrected_text_is_not_taken_for_another_series() {
     assert!(said.contains("--key time --duplicates replace"), "{said}");
     it.import(ADMIN, &days("snow"), "--key time --duplicates replace").unwrap();
     assert_eq!(it.session.lines("SELECT weather FROM t ORDER BY time").await, ["rain", "snow"]);
+
+    it.session.run("DROP TABLE t").await;
+    let flows = |flow: i32, phase: &str| [format!("time,flow,phase\n2026-03-01 10:00,{flow}.5,{phase}\n")];
+    it.import(ADMIN, &flows(1, "provisional"), "--create").unwrap();
+    let said = it.import(ADMIN, &flows(1, "final"), "").unwrap_err();
+    assert!(said.contains("but another text"), "{said}");
+    it.import(ADMIN, &flows(2, "upstream"), "").unwrap();
+
+    it.session.run("DROP TABLE t").await;
+    for (message, flags) in [("stopping", "--create"), ("starting", "")] {
+        it.import(ADMIN, &[format!("time,message\n2026-03-01 10:00,{message}\n")], flags).unwrap();
+    }
+    assert_eq!(it.session.lines("SELECT count(*) FROM t").await, ["2"]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

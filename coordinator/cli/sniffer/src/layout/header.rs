@@ -13,26 +13,29 @@ const COLUMN_WORDS: &str = "id name key code type kind label title description c
     group tag unit owner address city country region location site host hostname device sensor email url path";
 
 impl Table<'_> {
-    /// Whether a line above rows of texts is clearly no row. In some column, it must have a usual name or a form that no row has.
+    /// Whether a line above rows of texts is clearly no row. Most of its fields must be usual names. If only some are, each of the
+    /// others must have a form that no value of its column has. One word or one odd form alone may be chance, as in `USA,Washington`.
     pub(super) fn stands_out_as_header(&self, at: usize) -> bool {
         let [header, rows @ ..] = &self.split.lines[at..] else { return false };
+        let values = |place: usize| {
+            let all = rows.iter().filter(|row| row.text != header.text).map(move |row| row.record.get(place));
+            all.filter(|value| !value.is_empty())
+        };
         let is_usual_name = |field: &str| {
             is_time_name(field) || plain_name(field).rsplit('_').next().is_some_and(|last| is_among(last, COLUMN_WORDS))
         };
-        let traits: [&dyn Fn(&str) -> bool; 4] = [
-            &|field| field.contains(char::is_numeric),
-            &|field| field.contains(['@', '/', '.', ':']),
-            &|field| field.starts_with(char::is_uppercase),
-            &|field| field.contains(char::is_lowercase),
+        let forms: [fn(&str) -> bool; 3] = [
+            |field| field.contains(char::is_numeric),
+            |field| field.contains(['@', '/', '.', ':']),
+            |field| field.starts_with(char::is_uppercase),
         ];
-        header.record.fields().enumerate().any(|(place, name)| {
-            let values = || rows.iter().map(move |row| row.record.get(place)).filter(|value| !value.is_empty());
-            // One row may differ from the line above it by chance.
-            let has_own_form = values().nth(1).is_some()
-                && traits.iter().any(|has| values().all(|value| value == name || has(value) != has(name)));
-            !name.is_empty()
-                && (has_own_form || is_usual_name(name) && !values().any(|value| value != name && is_usual_name(value)))
-        })
+        let has_own_form = |&(place, name): &(usize, &str)| {
+            values(place).nth(1).is_some() && forms.iter().any(|has| values(place).all(|value| has(value) != has(name)))
+        };
+        let names = header.record.fields().enumerate().filter(|(_, name)| !name.is_empty());
+        let (usual, others) =
+            names.partition::<Vec<_>, _>(|(place, name)| is_usual_name(name) && !values(*place).any(is_usual_name));
+        usual.len() > others.len() || !usual.is_empty() && others.iter().all(has_own_form)
     }
 
     /// Whether a line that does not name the time has properties: `mode=fast`, `Mode:,fast`, or values beside words.

@@ -16,7 +16,9 @@ const STATES: &str = "on off ok yes no true false open closed good bad error fau
 /// A column of labels or integers names a series if its name ends in one of these words.
 const SERIES_WORDS: &str =
     "id no nr number serial sensor station device dev meter channel node site unit machine host port tag zone room";
-/// So does one that keeps its value for so many rows, in front of the readings.
+/// A column of labels tells events of the same time apart if its name ends in one of these words.
+const EVENT_WORDS: &str = "message msg event action";
+/// A column of integers also names a series if it keeps its value for so many rows, in front of the readings.
 const CONSTANT_ROWS_MIN: usize = 20;
 
 /// Columns are given by their places in the file.
@@ -28,6 +30,8 @@ pub struct Identity {
     /// The time and the columns that seem to name the series, or all columns if there is no time. This guess leads to
     /// questions and advice, but it never makes two rows the same.
     likely_key: Vec<usize>,
+    /// The labels of the likely key that are in it only because they have one value in the first rows.
+    doubtful: Vec<usize>,
     /// The likely key tells the first rows of the file apart.
     pub is_likely_unique: bool,
 }
@@ -43,7 +47,13 @@ impl Identity {
         };
         let (are_nulls_distinct, key) = (given.is_none(), given.or_else(|| target.key.clone()));
         let Some(time) = target.time else {
-            return Identity { key, are_nulls_distinct, likely_key: all, is_likely_unique: false };
+            return Identity {
+                key,
+                are_nulls_distinct,
+                likely_key: all,
+                doubtful: Vec::new(),
+                is_likely_unique: false,
+            };
         };
         let class = |at: usize| target.columns[at].class;
         let last_word = |at: usize| target.columns[at].name.rsplit('_').next();
@@ -56,16 +66,21 @@ impl Identity {
         let others = all.iter().filter(|at| **at != time && !new_columns.contains(at) && !is_remark(**at));
         let mut likely_key = vec![time];
         let labels = others.clone().copied().filter(|at| class(*at) == Class::Label);
-        let (named, unnamed) = labels.partition::<Vec<_>, _>(|at| is_named(*at, SERIES_WORDS));
+        let (named, unnamed) =
+            labels.partition::<Vec<_>, _>(|at| is_named(*at, SERIES_WORDS) || is_named(*at, EVENT_WORDS));
         likely_key.extend(named);
         let mut keys_count = distinct(&likely_key);
         // Any other label may itself be the reading, unless it tells rows apart or stays the same beside the readings.
         let has_numbers = all.iter().any(|at| *at != time && class(*at) != Class::Label);
+        let mut doubtful = Vec::new();
         for at in unnamed {
             let count = distinct(&[&likely_key[..], &[at]].concat());
-            if count > keys_count || has_numbers && distinct(&[at]) == 1 {
+            if count > keys_count {
                 likely_key.push(at);
                 keys_count = count;
+            } else if has_numbers && distinct(&[at]) == 1 {
+                likely_key.push(at);
+                doubtful.push(at);
             }
         }
         for &at in others.filter(|at| !matches!(class(**at), Class::Float | Class::Label)) {
@@ -85,7 +100,14 @@ impl Identity {
                 keys_count = count;
             }
         }
-        Identity { key, are_nulls_distinct, likely_key, is_likely_unique: keys_count == distinct(&all) }
+        Identity { key, are_nulls_distinct, likely_key, doubtful, is_likely_unique: keys_count == distinct(&all) }
+    }
+
+    /// Returns the identity by which rows are similar if they differ only in the doubtful labels, if there are such.
+    pub fn but_for_doubtful_labels(&self, target: &Target) -> Option<Identity> {
+        let likely_key = (0..target.columns.len()).filter(|at| !self.doubtful.contains(at)).collect();
+        let is_needed = self.key.is_none() && !self.doubtful.is_empty();
+        is_needed.then(|| Identity { key: None, likely_key, doubtful: Vec::new(), ..*self })
     }
 
     /// A stored row is of interest only if it has the values of a row of the file in these columns.

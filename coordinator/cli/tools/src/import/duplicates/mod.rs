@@ -13,7 +13,7 @@ pub use matching::{Verdict, Verdicts};
 
 use super::connection::{Connection, SqlError};
 use super::extent::Extent;
-use super::input::{Input, PART_ROWS, batches};
+use super::input::{Input, PART_ROWS, Row, batches};
 use super::notes::Earlier;
 use super::options::{Action, LoadOptions};
 use super::target::Target;
@@ -22,10 +22,17 @@ use futures::TryStreamExt;
 use identity::Identity;
 use matching::{Counts, Hashes, Matching};
 use proto::SqlState;
+use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
 const READ_OTHERWISE: &str = "the file was loaded before with other columns or values, as another --time-zone gives them, so its rows \
     could be stored twice. Delete those rows first, and say --duplicates skip to load the rows that the table lacks";
+
+const LABELS_CORRECTED: &str = "the table has the file's first rows already, with the same times and numbers but another text. If that \
+    text is a correction, say --duplicates replace, and --key with the columns that identify a row. If it names another series, say \
+    --duplicates skip to add all but equal rows";
+/// So many rows show whether a file has only given stored rows another label.
+const LABELED_ROWS: usize = 100;
 
 #[derive(Default)]
 pub struct Comparison {
@@ -78,6 +85,9 @@ pub async fn compare(
     }
 
     connection.run("SET extra_float_digits = 1; SET DateStyle = ISO").await?;
+    if action.is_none() && are_labels_corrected(connection, target, &identity, input, first_rows).await? {
+        bail!(SqlError::new(SqlState::UNIQUE_VIOLATION, format!("nothing was loaded: {LABELS_CORRECTED}")));
+    }
     let mut matching = Matching::new(loaded, action == Some(Action::Replace), temporary_bytes_max);
     let mut extent = Extent::new(target, identity.columns());
     let mut period = target.time.filter(|_| is_keyless).map(|at| Extent::new(target, &[at]));
@@ -162,6 +172,32 @@ fn limits(target: &Target, identity: &Identity, options: &LoadOptions) -> anyhow
     let (is_partial, remarks) = (warning.is_some(), Vec::from_iter(warning.filter(|_| !is_enforced)));
     let needs_proof = target.has_policies && action.is_some() && hidden.is_none() && !target.enforces_key();
     Ok(Comparison { verdicts: None, key, is_partial, needs_proof, found_count: 0, remarks })
+}
+
+/// A label with one value in all rows may name the file's series, or be a correction. Another series would have other readings.
+async fn are_labels_corrected(
+    connection: &mut dyn Connection,
+    target: &Target,
+    identity: &Identity,
+    input: &Input,
+    rows: &[Row],
+) -> anyhow::Result<bool> {
+    let Some(identity) = identity.but_for_doubtful_labels(target).filter(|it| target.can_read(it.columns())) else {
+        return Ok(false);
+    };
+    let (rows, loaded) = (&rows[..rows.len().min(LABELED_ROWS)], BTreeSet::new());
+    let (mut matching, mut extent) =
+        (Matching::new(&loaded, false, usize::MAX), Extent::new(target, identity.columns()));
+    for rows in batches(rows) {
+        let converted = target.convert(connection, rows, |row, values| {
+            extent.add(values);
+            matching.add_from_file(row.number, identity.hashes(values))
+        });
+        converted.await.with_context(|| input.outline.lines(rows))?;
+    }
+    read_stored(connection, target, extent, &identity, &mut matching).await?;
+    let (counts, _) = block_in_place(|| matching.finish())?;
+    Ok(2 * counts.similar > rows.len() as u64)
 }
 
 async fn read_stored(
