@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 /// Words that name columns of texts, and are hardly ever among their values.
 const COLUMN_WORDS: &str = "id name key code type kind label title description comment note text message value status category \
-    group tag unit owner address city country region location site host hostname device sensor email url path";
+    group tag unit owner address city country region location site room host hostname device sensor email url path";
 
 impl Table<'_> {
     /// Whether a line above rows of texts is clearly no row. Most of its fields must be usual names. If only some are, each of the

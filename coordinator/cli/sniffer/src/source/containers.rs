@@ -39,8 +39,12 @@ pub(super) fn open(file: InputFile, options: &ReadOptions) -> anyhow::Result<Vec
         let (_, names, _) = Format::of(table, options).ok()?;
         Some(BTreeSet::from_iter(unique_names(&names, &mut Vec::new())))
     };
-    // A description has one column, and may be longer than the table.
-    let is_prose = |table: &InputFile| columns(table).is_some_and(|names| names.len() == 1);
+    // A description has one column, and may be longer than the table. Its first line need not pass for a header.
+    let without_header = ReadOptions { header_line: Some(0), ..options.clone() };
+    let is_prose = |table: &InputFile| match columns(table) {
+        Some(names) => names.len() == 1,
+        None => Format::of(table, &without_header).is_ok_and(|(_, names, _)| names.len() == 1),
+    };
     let largest = tables.iter().map(|(_, table)| table).max_by_key(|table| (!is_prose(table), size(table)));
     let wanted = columns(largest.context("there are no tables in it")?);
     let (mut taken, others) = tables.into_iter().partition::<Vec<Named>, _>(|(_, table)| columns(table) == wanted);
