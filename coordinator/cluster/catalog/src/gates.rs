@@ -3,12 +3,11 @@
 //! After a release, delete the gates that it has opened, with the code for their closed state. A gate stays only if directories or
 //! backups of a release that had it closed are treated differently.
 
-use crate::{CatalogChange, CatalogState};
+use crate::CatalogState;
 use proto::version::{WIRE, additions_read_by};
 use proto::{Error, Result, SqlState};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tree::Stored;
 
 /// A feature that a cluster has only from some wire version on.
 #[derive(Debug, Clone, Copy)]
@@ -69,23 +68,17 @@ impl CatalogState {
         if self.allows(gate) { Ok(()) } else { Err(not_finalized(what)) }
     }
 
+    /// Checks a change or an expression that is about to be stored.
+    ///
     /// # Errors
-    /// `55000` if the previous release may still come back, and lacks a type or a function that the change would store.
-    pub fn check_readable(&self, change: &CatalogChange) -> Result<()> {
-        self.check_additions(change)
-    }
-
-    /// # Errors
-    /// As [`CatalogState::check_readable`].
-    pub fn check_readable_expression(&self, expression: &Stored) -> Result<()> {
-        self.check_additions(expression)
-    }
-
-    fn check_additions<T: Serialize + DeserializeOwned>(&self, change: &T) -> Result<()> {
+    /// `55000` if the previous release may still come back, and lacks a type or a function that the definition uses.
+    pub fn check_readable<T: Serialize + DeserializeOwned>(&self, definition: &T) -> Result<()> {
         if self.cluster_version() >= WIRE.current {
             return Ok(());
         }
-        let additions = additions_read_by(|| drop(serde_json::to_value(change).and_then(serde_json::from_value::<T>)));
+        // Callers read these types from bytes anyway, and another kind of reader would be compiled by itself.
+        let read = |json: Vec<u8>| serde_json::from_slice::<T>(&json);
+        let additions = additions_read_by(|| drop(serde_json::to_vec(definition).and_then(read)));
         additions.first().map_or(Ok(()), |name| Err(not_finalized(&format!("a definition that uses {name}"))))
     }
 }

@@ -156,12 +156,14 @@ impl Cluster {
     }
 
     /// The `wait_event_type` and `wait_event` of each session that waits in the cluster, by its pid.
+    #[boxed]
     pub async fn waits(&self) -> Result<BTreeMap<i32, (String, String)>> {
         self.report();
         self.admin(AdminRequest::Waits).await
     }
 
     /// Has this process compute with the leader's time zone rules, as the data nodes do.
+    #[boxed]
     pub async fn adopt_time_zones(&self) -> Result<()> {
         let request = AdminRequest::TimeZones { digest: TimeZone::digest() };
         if let Some(rules) = self.admin::<Option<Vec<u8>>>(request).await? {
@@ -173,21 +175,25 @@ impl Cluster {
     }
 
     /// From now on, other servers' questions wait for `receive_mail`.
+    #[boxed]
     pub async fn open_mailbox(&self, server: u64) -> Result<()> {
         self.admin(AdminRequest::OpenMailbox { server }).await
     }
 
     /// Waits up to a second for mail. Only one call may be under way, and a dropped future may lose mail.
+    #[boxed]
     pub async fn receive_mail(&self, backlog: Vec<Backlog>) -> Result<Vec<Mail>> {
         self.admin(AdminRequest::ReceiveMail(backlog)).await
     }
 
     /// Has the mailbox take a database's notifications. Returns how much mail was posted to it so far.
+    #[boxed]
     pub async fn subscribe(&self, database: &str) -> Result<u64> {
         self.admin(AdminRequest::Subscribe { database: database.to_owned() }).await
     }
 
     /// The most that a listener of another server has yet to read, among those of these channels.
+    #[boxed]
     pub async fn unread_bytes(&self, database: &str, channels: BTreeSet<String>) -> Result<usize> {
         self.admin(AdminRequest::UnreadBytes { database: database.to_owned(), channels }).await
     }
@@ -199,11 +205,13 @@ impl Cluster {
     }
 
     /// Asks one other server, or all that have a lease. Returns their numbers and replies: `None` after a second of silence.
+    #[boxed]
     pub async fn ask_servers(&self, server: Option<u64>, body: String) -> Result<Vec<(u64, Option<String>)>> {
         self.admin(AdminRequest::Ask { server, body }).await
     }
 
     /// Replies to a [`Mail::Question`].
+    #[boxed]
     pub async fn reply(&self, id: u64, body: String) -> Result<()> {
         self.admin(AdminRequest::Reply { id, body }).await
     }

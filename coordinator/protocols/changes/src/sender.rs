@@ -58,7 +58,7 @@ impl Sender {
     ///
     /// # Errors
     /// `42704` for an unknown publication, `42501` if the role may not read one of its tables, and `55000` for a future position.
-    pub fn start<'a>(self, position: Lsn, mut tables: impl Tables + 'a) -> Result<CopyBoth<'a>> {
+    pub fn start<'a>(self, position: Lsn, mut tables: Box<dyn Tables + 'a>) -> Result<CopyBoth<'a>> {
         let catalog = self.cluster.catalog();
         self.check(&catalog, &self.followed(&catalog)?.into_values().collect::<Vec<_>>())?;
         self.slot.start_at(position)?;
@@ -70,7 +70,7 @@ impl Sender {
                 () = self.cluster.ended() => Err(leader_lost()),
                 ended = conversation.listen(messages, self.silence_max) => ended,
                 ended = conversation.keep_alive() => ended,
-                ended = self.send_windows(&conversation, &mut tables) => ended,
+                ended = self.send_windows(&conversation, &mut *tables) => ended,
             };
             drop(conversation);
             self.slot.release().await.map_err(|_| leader_lost()).and(ended)

@@ -186,6 +186,7 @@ impl OwnedSlot {
     }
 
     /// The catalog of the first snapshot, and its changes up to the second. `today` is no older than either.
+    #[boxed]
     async fn commits(
         &self,
         today: &Arc<CatalogState>,

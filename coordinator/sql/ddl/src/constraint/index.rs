@@ -157,7 +157,7 @@ async fn bound(
 ) -> Result<Stored> {
     let catalog = session.catalog().await;
     match bind(session, of_table(table), written, definition).await {
-        Ok(stored) if !create.unique && catalog.check_readable_expression(&stored).is_err() => {
+        Ok(stored) if !create.unique && catalog.check_readable(&stored).is_err() => {
             Ok(Stored::text(written.to_string()))
         }
         Err(error) if !create.unique && binder::is_missing(&error) => {

@@ -68,7 +68,7 @@ pub async fn bind_schema(session: &mut dyn Context, schema: &str, pass: Pass) ->
         for (part, former) in expressions(table) {
             let Some(text) = former.unbound() else { continue };
             let bound = bind_part(session, table, part, text).await;
-            match bound.and_then(|expression| catalog.check_readable_expression(&expression).map(|()| expression)) {
+            match bound.and_then(|expression| catalog.check_readable(&expression).map(|()| expression)) {
                 Ok(expression) => {
                     let (table, former) = (table.id, former.clone());
                     session.change(CatalogChange::ReplaceExpression { table, part, former, expression }).await?;

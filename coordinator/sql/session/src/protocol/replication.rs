@@ -117,7 +117,7 @@ impl Session {
             variables.raw("wal_sender_timeout").parse::<u64>().ok().filter(|ms| *ms > 0).map(Duration::from_millis);
         let reader = WindowReader::new(!plugin.is_binary());
         let sender = Sender { cluster, database, slot, plugin, rights, spool: self.txn.spool(), silence_max };
-        sender.start(position, SessionTables { session: self, reader })
+        sender.start(position, Box::new(SessionTables { session: self, reader }))
     }
 }
 
