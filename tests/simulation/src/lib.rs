@@ -15,7 +15,8 @@
 //! - A seed, a workload and a scenario of faults determine the whole run.
 //! - No check knows whether a bug was injected.
 
-#![cfg(test)]
+// A release build has no hooks for the scheduler.
+#![cfg(all(test, debug_assertions))]
 #![allow(clippy::unwrap_used, reason = "all of this is test code")]
 
 mod appends;

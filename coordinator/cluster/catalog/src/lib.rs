@@ -47,7 +47,6 @@ pub mod search_path;
 mod state;
 mod stopped_jobs;
 pub mod temporary;
-#[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]

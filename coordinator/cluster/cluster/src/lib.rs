@@ -40,7 +40,6 @@ mod sequence;
 pub mod slots;
 pub mod status;
 pub mod tasks;
-#[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 pub mod tier;

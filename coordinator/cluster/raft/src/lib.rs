@@ -32,7 +32,7 @@ mod survivor;
 pub use self::core::{Core, DIVERGENCE_REMEDY, ELECTION_TICKS, Options};
 pub use configuration::{Configuration, MemberChange};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
-#[cfg(feature = "testing")]
+#[cfg(debug_assertions)]
 #[doc(hidden)]
 pub use driver::stepped;
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, with_hint};

@@ -14,7 +14,7 @@
 //! - No operator of a sub-query has a column that could be mistaken for one of a query around it.
 //! - The plan names a relation's column only if the query reads it, unless the relation's columns are renamed.
 
-pub(crate) mod alone;
+pub mod alone;
 mod calls;
 mod casts;
 mod conditions;

@@ -84,7 +84,11 @@ impl Computation {
         }
     }
 
-    pub(super) fn evaluated(&mut self, frame: &Frame, around: &Surroundings) -> Result<ColumnarValue> {
+    /// Its value by the evaluator, even where [`Expression::direct_value`] has one.
+    ///
+    /// # Errors
+    /// Those of the expression.
+    pub fn evaluated(&mut self, frame: &Frame, around: &Surroundings) -> Result<ColumnarValue> {
         let Expression { reads, is_volatile, evaluator, .. } = &*self.expression;
         let known = self.ready.take().filter(|(known, _)| Arc::ptr_eq(&known.0, &around.0));
         let (_, ready) = self.ready.insert(match known {

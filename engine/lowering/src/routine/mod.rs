@@ -41,6 +41,3 @@ pub fn held_as(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
 pub fn null(ty: &PgType) -> ScalarValue {
     ScalarValue::try_from(&ty.arrow()).expect("each of our types has a NULL")
 }
-
-#[cfg(test)]
-mod tests;

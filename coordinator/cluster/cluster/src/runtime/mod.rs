@@ -1,14 +1,15 @@
 //! The timers and tasks of this crate and of those that build on it. They are tokio's, unless a simulation has taken over the thread.
 //!
 //! `tests/simulation` repeats a run exactly from its seed. For that, all timers and tasks come from here, and every
-//! `select!` is `biased`.
+//! `select!` is `biased`. Only a debug build can be taken over. With a feature instead, `cargo test` would compile all crates above
+//! this one again after `cargo run`.
 
-#[cfg(feature = "testing")]
+#[cfg(debug_assertions)]
 mod simulated;
 
-#[cfg(feature = "testing")]
+#[cfg(debug_assertions)]
 pub use simulated::{Elapsed, SCHEDULER, Scheduler, block_on, sleep, spawn_blocking, task, timeout};
-#[cfg(not(feature = "testing"))]
+#[cfg(not(debug_assertions))]
 pub use {
     self::block_thread as block_on,
     proto::eager::eager as task,

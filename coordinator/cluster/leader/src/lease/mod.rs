@@ -22,7 +22,6 @@ mod remote;
 mod renewal;
 mod serving;
 mod silence;
-#[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]

@@ -22,7 +22,7 @@ mod group_tests;
 mod joined;
 mod leadership;
 mod rounds;
-#[cfg(feature = "testing")]
+#[cfg(debug_assertions)]
 pub mod stepped;
 #[cfg(test)]
 mod tests;
@@ -208,7 +208,7 @@ impl<M: StateMachine> Driver<M> {
         shared.waiting.lock().disk_full = !has_reserve && rounds.is_alone();
         rounds.begin()?;
         let mut driver = Driver { shared, machine, standing: seen, member, incarnation, thread: None, watchdog: None };
-        #[cfg(feature = "testing")]
+        #[cfg(debug_assertions)]
         if stepped::is_wanted() {
             stepped::hand_over(rounds);
             return Ok(driver);

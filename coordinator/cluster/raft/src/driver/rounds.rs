@@ -454,7 +454,7 @@ impl<M> Rounds<M> {
     }
 }
 
-#[cfg(feature = "testing")]
+#[cfg(debug_assertions)]
 impl<M: StateMachine> super::stepped::Steps for Rounds<M> {
     fn is_due(&self) -> bool {
         self.shared.waiting.lock().has_work() || self.until_tick() == Some(Duration::ZERO)

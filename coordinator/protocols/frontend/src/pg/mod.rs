@@ -33,7 +33,6 @@ mod rows;
 mod serve;
 mod startup;
 mod tcp;
-#[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]

@@ -9,6 +9,4 @@ mod postgres18;
 pub(super) mod ranges;
 pub(super) mod registered;
 pub(super) mod routines;
-#[cfg(test)]
-mod tests;
 mod timescale;

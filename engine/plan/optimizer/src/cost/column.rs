@@ -11,7 +11,7 @@ const COMMON_QUANTILES_MIN: usize = 4;
 const RISING_ROWS_MIN: usize = 32;
 const RISING_CORRELATION_MIN: f64 = 0.95;
 
-pub(crate) struct ColumnStatistics {
+pub struct ColumnStatistics {
     /// The size of the table and the time when the sample was taken.
     pub rows: f64,
     pub sampled: Duration,
@@ -151,20 +151,4 @@ fn rises(keys: &[i64]) -> bool {
     let runs = keys.chunk_by(|a, b| a == b).count();
     let has_long_runs = (2..keys.len() / 2).contains(&runs) && runs <= distinct + distinct / 4;
     keys.len() >= RISING_ROWS_MIN && (has_long_runs || 1.0 - 6.0 * squares / rank.powi(3) >= RISING_CORRELATION_MIN)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_ends_of_a_table_correct_a_sample_of_few_segments() {
-        // A million rows have 100,000 ids, and the sampled segment has the first 100.
-        let keys = (0..1_000).map(|row| row / 10).collect();
-        let ends = [Some((0, 99)), Some((99_900, 99_999))];
-        let columns = vec![ColumnSample { keys, ends, ..ColumnSample::default() }];
-        let sample = Sample { columns, population_rows: 1_000, ..Sample::default() };
-        let ids = ColumnStatistics::of(&[sample], 0, 1e6, Duration::ZERO);
-        assert_eq!((ids.distinct, ids.share_within(&TimeRanges::between(50_000, 75_000))), (100_000.0, 0.25));
-    }
 }

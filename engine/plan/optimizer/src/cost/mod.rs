@@ -13,7 +13,8 @@ mod lookups;
 pub(crate) mod physical;
 mod table;
 
-pub use cache::{Connect, Demand, Freshness, StatisticsCache};
+pub use cache::{Connect, Demand, Freshness, NEWEST_CHUNKS, StatisticsCache};
+pub use column::ColumnStatistics;
 pub use joins::build_weight;
 pub use logical::{Estimator, Scans};
 pub use lookups::join_is_cheaper;

@@ -27,7 +27,7 @@ const GROWING_US: u64 = 600_000_000;
 #[derive(Clone, Default)]
 pub struct TableStatistics {
     pub(crate) chunks: SharedMap<ChunkId, ChunkExtent>,
-    pub(crate) rows: f64,
+    pub rows: f64,
     pub(crate) columns: HashMap<ColumnId, Arc<ColumnStatistics>>,
     pub(crate) counted_us: i64,
     /// Whether all nodes have answered.

@@ -1,4 +1,4 @@
-//! The planner against a cluster of in-memory nodes.
+//! The planner against a cluster of in-memory nodes, and the tests of `optimizer` and `lowering`, which so are compiled only once.
 
 mod answers;
 mod array_parameters;
@@ -7,11 +7,15 @@ mod check;
 mod cluster;
 mod codec;
 mod cuts;
+mod direct_evaluation;
 mod equality;
 mod explain;
+mod fallback;
 mod gapfill;
+mod join_search;
 mod joins;
 mod last_point;
+mod lowered_calls;
 mod prepare;
 mod printing;
 mod round_trip;
@@ -21,6 +25,8 @@ mod sequence;
 mod shortcuts;
 mod shuffle;
 mod spilled;
+mod stages;
+mod statistics;
 mod subqueries;
 mod target;
 mod template;

@@ -4,7 +4,7 @@ pub(super) mod choose_build_sides;
 pub(super) mod eliminate_joins;
 pub(super) mod group_before_joins;
 pub mod join_windows;
-pub(super) mod order_joins;
+pub mod order_joins;
 pub(super) mod restrict_joins;
 
 use crate::cost::Estimator;

@@ -15,20 +15,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// One bit for each input.
-pub(super) type Set = u64;
+pub type Set = u64;
 
 /// An attached input is always the right one of its join.
-pub(super) enum Order {
+pub enum Order {
     Input(usize),
     Join(Rc<Order>, Rc<Order>),
 }
 
-pub(super) struct Input<'a> {
+pub struct Input<'a> {
     pub plan: &'a LogicalPlan,
     pub attached: Option<Attached>,
 }
 
-pub(super) struct Attached {
+pub struct Attached {
     pub join: Join,
     /// The other inputs that the join reads.
     pub needs: Set,
@@ -37,13 +37,13 @@ pub(super) struct Attached {
 }
 
 /// An expression, and the inputs that it reads. A constant counts as one of the first input.
-pub(super) struct Term {
+pub struct Term {
     pub expr: Expr,
     pub reads: Set,
 }
 
 #[derive(Default)]
-pub(super) struct Graph<'a> {
+pub struct Graph<'a> {
     pub inputs: Vec<Input<'a>>,
     /// The sides of all keys.
     pub operands: Vec<Term>,

@@ -6,8 +6,8 @@
 //! It is valid when no condition is volatile or parses texts, and each outer, semi or anti join follows the inputs that it reads. Of a tree
 //! with more than 64 inputs, the lower parts are ordered.
 
-mod graph;
-mod search;
+pub mod graph;
+pub mod search;
 
 use crate::cost::logical::Estimator;
 use crate::rewrites::joins::ORDERED_ROWS_MIN;

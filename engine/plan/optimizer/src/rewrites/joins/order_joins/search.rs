@@ -15,10 +15,10 @@ use std::rc::Rc;
 /// Divided by the square of the number of inputs, this gives how many competing sets are kept.
 const BREADTH: usize = 1_500;
 /// After so many joins have been tried, the best set is completed by one input at a time.
-const TRIALS_MAX: usize = 10_000;
+pub const TRIALS_MAX: usize = 10_000;
 
 /// The join of some inputs.
-pub(super) struct Part {
+pub struct Part {
     set: Set,
     pub order: Rc<Order>,
     /// It has the cost of the joins alone, and only the columns in `slots`.
@@ -30,7 +30,7 @@ pub(super) struct Part {
     inputs_rows: f64,
 }
 
-pub(super) struct Search<'a> {
+pub struct Search<'a> {
     graph: &'a Graph<'a>,
     inputs: Vec<Rc<Part>>,
     /// For each operand, the inputs that must be joined before it is of no more use.
@@ -155,37 +155,5 @@ impl<'a> Search<'a> {
             }
         };
         Some(estimate(&JoinInputs { kind, sides: sides.map(|side| &side.estimate), keys: &keys, share }))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use arrow::datatypes::{Field, Schema};
-    use datafusion::logical_expr::table_scan;
-    use exec::fragment::estimate::Confidence;
-
-    /// All tables have the same key, so each set of them is connected.
-    #[test]
-    fn the_search_is_bounded_and_begins_with_the_smallest_table() {
-        let schema = Schema::new(vec![Field::new("k", DataType::Int64, false)]);
-        let table = |at: usize| table_scan(Some(format!("t{at}")), &schema, None).unwrap();
-        for count in [5, 20, 64] {
-            let joins = (1..count).fold(table(0), |all, at| {
-                let keys = (vec!["t0.k".to_owned()], vec![format!("t{at}.k")]);
-                all.join(table(at).build().unwrap(), JoinType::Inner, keys, None).unwrap()
-            });
-            let (graph, _) = Graph::of(joins.plan()).unwrap();
-            let mut estimates = vec![Estimate::of_rows(1e6, &schema, Confidence::Counted); count];
-            estimates[count - 1].rows = 10.0;
-            let (best, trials_count) = Search::new(&graph, &estimates, joins.schema()).cheapest().unwrap();
-            assert!(trials_count < 3 * TRIALS_MAX, "{trials_count} trials for {count} tables");
-            let mut order = &best.order;
-            while let Order::Join(left, _) = &**order {
-                let Order::Join(..) = **left else { break };
-                order = left;
-            }
-            assert_eq!(graph.joined(order, &mut Vec::new()).unwrap().1 >> (count - 1), 1);
-        }
     }
 }

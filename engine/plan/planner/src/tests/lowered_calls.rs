@@ -1,24 +1,9 @@
 //! Every signature of a scalar function can be lowered.
 
-use crate::lower::context::{Columns, Statement};
-use crate::lower::expression::{domains, scalar};
-use crate::lower::relations::Relations;
-use crate::lower::value::holds;
-use arrow::datatypes::Schema;
-use datafusion::common::{DFSchema, Result};
-use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
-use std::sync::Arc;
+use lowering::lower::alone::check_type;
 use tree::signatures::{Argument, CallForm, Kind, all, formulas, resolve_function};
-use tree::{Builtin, Call, ColumnRef, Expr, ExprKind, RelationName};
+use tree::{Builtin, Call, ColumnRef, Expr, ExprKind};
 use types::PgType;
-
-struct NoRelations;
-
-impl Relations for NoRelations {
-    fn plan(&self, _: &RelationName) -> Result<LogicalPlan> {
-        unreachable!("calls read no relations")
-    }
-}
 
 /// A type that the parameter takes.
 fn example(function: &str, parameter: &str) -> PgType {
@@ -60,11 +45,8 @@ fn check(function: Builtin) -> Result<(), String> {
     let resolved = resolve_function(function.name, &arguments, CallForm::default());
     let result = resolved.map_err(|error| format!("{error:?}"))?.result;
 
-    let name = |position: usize| format!("c{position}");
     let id = |position: usize| ColumnRef(position as u32);
-    let fields: Vec<_> = types.iter().enumerate().map(|(position, ty)| ty.field(&name(position), true)).collect();
-    let schema = DFSchema::try_from(Schema::new(fields)).unwrap();
-    let columns: Columns = (0..types.len()).map(|position| (id(position), ident(name(position)))).collect();
+    let inputs = types.clone();
     let args = types.into_iter().enumerate().map(|(position, ty)| match (function.name, position) {
         ("extract" | "date_part", 0) => Expr::constant(ty, "epoch"),
         ("array_sort", 1..) if ty == PgType::Bool => Expr::boolean(true),
@@ -73,16 +55,7 @@ fn check(function: Builtin) -> Result<(), String> {
     });
     let call =
         Expr::new(result, ExprKind::Call(Call { function: function.into(), args: args.collect(), variadic: false }));
-
-    let config = Arc::clone(functions::options::config(&definitions::Settings::default()).options());
-    let statement = Statement::new(&NoRelations, &config);
-    let context = statement.outermost().over_columns(&schema, &columns);
-    let value = scalar::expression(&call, &context).map_err(|error| error.to_string())?;
-    let computed = value.expr.get_type(&schema).map_err(|error| error.to_string())?;
-    match computed == *value.data_type() && holds(&computed, &call.ty) {
-        true => Ok(()),
-        false => Err(format!("the result is a {computed}, and not a {}", call.ty)),
-    }
+    check_type(&call, &inputs).map_err(|error| error.to_string())
 }
 
 /// The binder replaces these calls with a formula, or adds the default configuration of text search.
@@ -95,7 +68,7 @@ fn is_rewritten(function: Builtin) -> bool {
 #[test]
 fn every_scalar_function_is_lowered_to_its_declared_type() {
     // These two are lowered only together.
-    let paired = [domains::CHECK, domains::SUBJECT];
+    let paired = ["domain_check", "domain_subject"];
     let scalars = all().filter(|function| {
         function.kind == Kind::Scalar && !paired.contains(&function.name) && !is_rewritten(*function)
     });

@@ -1,11 +1,14 @@
 //! Direct evaluation against the evaluator.
 
-use super::*;
-use crate::Surroundings;
+use datafusion::common::ScalarValue;
 use datafusion::logical_expr::ColumnarValue;
 use definitions::Settings;
 use functions::scalar_value::parse_scalar;
+use lowering::Surroundings;
+use lowering::routine::{Computation, Expression, Frame};
+use proto::Result;
 use std::sync::Arc;
+use types::PgType;
 
 struct NoCatalog;
 
