@@ -22,7 +22,7 @@ impl SessionRegistry {
     /// # Errors
     /// When this lease has ended, too.
     #[boxed]
-    pub async fn attach(self: &Arc<Self>, cluster: Arc<Cluster>) -> Result<()> {
+    pub async fn attach<'a>(self: &'a Arc<Self>, cluster: Arc<Cluster>) -> Result<()> {
         let mut former = std::mem::take(&mut *self.mail_task.lock());
         former.shutdown().await;
         self.delivered_count.send_replace(0);
