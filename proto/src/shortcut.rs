@@ -151,7 +151,7 @@ shortcuts! {
     WritesByKey = "writes_by_key",
     /// Data nodes replace the rows of simple upserts and of agents, without a join.
     Overwrites = "overwrites",
-    /// An agent's request sends its rows for all tables and replicas of a data node in one call.
+    /// New rows go to all data nodes at once, in one call for all tables and replicas of a node.
     CombinedWrites = "combined_writes",
     /// The series keys that the server has made for an agent's points are not computed again.
     TrustedSeriesKeys = "trusted_series_keys",

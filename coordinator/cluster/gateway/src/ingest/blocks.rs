@@ -19,6 +19,7 @@ fn block_bytes() -> usize {
 /// What is left of a message for one body beside its frame.
 const BODY_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
+#[derive(Clone)]
 pub(crate) struct Block {
     /// 0 for primaries. A block is sent when those of lower ranks were taken: who wins a key or a row at the primary wins it
     /// on all replicas.

@@ -4,8 +4,8 @@
 //! - A few rows without keys are not sent at once: mostly they are all that the transaction writes on their node, and its end
 //!   takes them along, which saves a call. Whatever else there is to do there sends them first. So may all that the last
 //!   statement writes, when one node gets it or it only inserts; its end then says whether somebody stood in its way.
-//! - A node's first block is acknowledged before the next is sent, which then says that it continues: so a node that
-//!   restarted in between refuses it, and no transaction commits by half.
+//! - A node's first block is acknowledged before its next is sent, which then says that it continues: so a node that
+//!   restarted in between refuses it, and no transaction commits by half. `ranks` says which nodes are called side by side.
 //! - At most `BLOCKS_IN_FLIGHT` blocks are under way to a node; the client waits for the oldest.
 //! - Every call is waited for before the transaction ends or is taken back to a savepoint, so that none can arrive after
 //!   its abort or discard. A lane with a call whose answer was lost can only be aborted.
@@ -56,12 +56,16 @@ pub(crate) struct Staging {
     pub(crate) shortcuts: Shortcuts,
 }
 
+/// Whether it only adds rows without keys, which no other transaction can hold.
+fn is_plain(write: &ChunkWrite) -> bool {
+    write.kind == WriteKind::Insert && write.layout.keys.is_empty()
+}
+
 /// Nobody else can stand in the way of its rows, so that nothing is to be told of them before the end; or the end comes
 /// next.
 fn may_stay_unsent(writes: &[ChunkWrite], is_last_statement: bool) -> bool {
-    let plain = |write: &ChunkWrite| write.kind == WriteKind::Insert && write.layout.keys.is_empty();
     let changes = |write: &ChunkWrite| matches!(write.kind, WriteKind::Insert | WriteKind::Delete | WriteKind::Change);
-    writes.iter().all(if is_last_statement { changes } else { plain })
+    writes.iter().all(if is_last_statement { changes } else { is_plain })
         && writes.iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
 }
 
@@ -114,12 +118,14 @@ impl Lane {
 
     async fn send_unsent(&mut self, txn: TxnId, waiter: &Waiter) -> Result<()> {
         match self.unsent.take() {
-            Some(stage) => self.send(txn, stage, waiter).await,
-            None => Ok(()),
+            Some(stage) => self.enqueue(txn, stage, waiter).await?,
+            None => return Ok(()),
         }
+        self.wait_first().await
     }
 
-    async fn send(&mut self, txn: TxnId, stage: Stage, waiter: &Waiter) -> Result<()> {
+    /// A first block leaves only when somebody waits for it.
+    async fn enqueue(&mut self, txn: TxnId, stage: Stage, waiter: &Waiter) -> Result<()> {
         while self.under_way.len() >= if self.started { BLOCKS_IN_FLIGHT } else { 1 } {
             self.wait_oldest().await?;
         }
@@ -137,13 +143,17 @@ impl Lane {
                 Err(error) => Err(Box::pin(waiter.refused(&link, &writes, error)).await),
             }
         };
-        if continues {
-            self.under_way.push_back(if is_brief { Call::Awaited(call.boxed()) } else { Call::Spawned(spawn(call)) });
-            return Ok(());
+        let is_awaited = is_brief || !continues;
+        self.under_way.push_back(if is_awaited { Call::Awaited(call.boxed()) } else { Call::Spawned(spawn(call)) });
+        Ok(())
+    }
+
+    /// Waits for the node's first block, if that is under way.
+    async fn wait_first(&mut self) -> Result<()> {
+        if !self.started && !self.under_way.is_empty() {
+            self.wait_oldest().await?;
+            failpoint::pass("c2");
         }
-        self.under_way.push_back(Call::Awaited(call.boxed()));
-        self.wait_oldest().await?;
-        failpoint::pass("c2");
         Ok(())
     }
 
@@ -364,8 +374,15 @@ impl Staging {
         self.lanes.values().map(|lane| lane.link.clone()).collect()
     }
 
-    pub(crate) async fn send(&mut self, link: Link, mut block: Block) -> Result<()> {
+    /// On return, the node has acknowledged the block if it was its first one, and was not kept for the end of the transaction.
+    pub(crate) async fn send(&mut self, link: Link, block: Block) -> Result<()> {
         self.ask_judges().await?;
+        let may_stay = may_stay_unsent(&block.writes, self.is_last_statement);
+        self.enqueue(link, block, may_stay, &self.waiter.clone()).await?;
+        self.wait_firsts().await
+    }
+
+    async fn enqueue(&mut self, link: Link, mut block: Block, may_stay: bool, waiter: &Waiter) -> Result<()> {
         self.attach_shortcuts(&mut block.writes);
         let (txn, sub, Block { node, is_replicated, writes, .. }) = (self.txn, self.sub, block);
         if self.left_out.contains_key(&node) {
@@ -377,15 +394,37 @@ impl Staging {
         lane.subs = Some((lane.subs.map_or(sub, |(first, _)| first), sub));
         let stage = Stage { sub, writes };
         // Where the node is down, the statement is to fail, not its commit.
-        if is_first && lane.link.is_up() && may_stay_unsent(&stage.writes, self.is_last_statement) {
+        if is_first && lane.link.is_up() && may_stay {
             lane.unsent = Some(stage);
             return Ok(());
         }
-        let sent = match lane.send_unsent(txn, &self.waiter).await {
-            Ok(()) => lane.send(txn, stage, &self.waiter).await,
+        let sent = match lane.send_unsent(txn, waiter).await {
+            Ok(()) => lane.enqueue(txn, stage, waiter).await,
             failed => failed,
         };
         self.tolerate(&node, sent)
+    }
+
+    /// Waits for all first blocks that are under way, side by side.
+    async fn wait_firsts(&mut self) -> Result<()> {
+        let lanes = self.lanes.iter_mut().filter(|(_, lane)| !lane.started);
+        let errors =
+            join_all(lanes.map(|(node, lane)| lane.wait_first().map(|sent| Some((node.clone(), sent.err()?)))));
+        let errors = errors.await.into_iter().flatten().collect();
+        self.tolerate_all(errors)
+    }
+
+    /// Sends what these nodes have not been sent yet. Only rows that cannot meet another transaction go side by side.
+    async fn send_unsent(&mut self, is_wanted: impl Fn(&NodeName) -> bool) -> Result<()> {
+        let mut errors = Vec::new();
+        for (node, lane) in self.lanes.iter_mut().filter(|(node, _)| is_wanted(node)) {
+            let sent = match lane.unsent.take_if(|stage| stage.writes.iter().all(is_plain)) {
+                Some(stage) => lane.enqueue(self.txn, stage, &self.waiter).await,
+                None => lane.send_unsent(self.txn, &self.waiter).await,
+            };
+            errors.extend(sent.err().map(|error| (node.clone(), error)));
+        }
+        self.tolerate_all(errors).and(self.wait_firsts().await)
     }
 
     /// What the end of the transaction is to take along to the node.
@@ -426,10 +465,6 @@ impl Staging {
             return Ok(());
         }
         self.ask_judges().await?;
-        let mut errors = Vec::new();
-        for (node, lane) in &mut self.lanes {
-            errors.extend(lane.send_unsent(self.txn, &self.waiter).await.err().map(|error| (node.clone(), error)));
-        }
-        self.tolerate_all(errors).and(self.arrived().await)
+        self.send_unsent(|_| true).await.and(self.arrived().await)
     }
 }

@@ -1,8 +1,6 @@
 //! A transaction's rows, removals and locks on their way to the replicas of their chunks.
 //!
-//! Each replica judges unique keys and conflicting removals by itself. Where there is something to judge, they are asked one
-//! after the other, the primary first, so that two writers do not each win on one. Only `write_all` and the votes on the rows of a
-//! last statement ask in another order, and so they give way to whomever they meet.
+//! Each replica judges unique keys and conflicting removals by itself. `staging::ranks` says in which order they are asked.
 
 use super::actions::Action;
 use super::journal::Noted;
@@ -14,6 +12,7 @@ use crate::ingest::{Addresses, Block, Blocks};
 use arrow::array::RecordBatch;
 use catalog::{CatalogChange, CatalogState};
 use cluster::errors::is_node_failure;
+use cluster::leader::Request;
 use definitions::{ChunkDef, TableDef};
 use proto::failpoint::Bug;
 use proto::metrics::METRICS;
@@ -26,8 +25,6 @@ use std::sync::Arc;
 
 /// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
 const CHUNKS_MAX: usize = 10_000;
-/// Up to so many rows go to all replicas at once, since little is lost if they must be sent again.
-const AT_ONCE_ROWS_MAX: u64 = 16;
 
 /// New rows with all columns of their table, in its order.
 pub struct TableRows<'a> {
@@ -62,11 +59,7 @@ impl Transaction {
     #[boxed]
     pub async fn write_successors(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         let rows_count = batch.num_rows() as u64;
-        let rows = [TableRows { table, rows: batch, overwrite: None }];
-        if table.checks_keys() && rows_count <= AT_ONCE_ROWS_MAX && self.staging.may_ask_at_once() {
-            return Box::pin(self.write_together(&rows)).await.map(|()| rows_count);
-        }
-        self.send_rows(&rows, table.checks_keys()).await.map(|()| rows_count)
+        self.send_rows(&[TableRows { table, rows: batch, overwrite: None }]).await.map(|()| rows_count)
     }
 
     /// Whether `upsert` may be called. Cursors follow rows by their addresses, which it does not learn.
@@ -84,49 +77,30 @@ impl Transaction {
     pub async fn upsert(&mut self, table: &TableDef, batch: RecordBatch, overwrite: &Overwrite) -> Result<u64> {
         self.note_inserts(table, &batch, Some(overwrite));
         let rows_count = batch.num_rows() as u64;
-        self.send_rows(&[TableRows { table, rows: batch, overwrite: Some(overwrite) }], true).await.map(|()| rows_count)
+        self.send_rows(&[TableRows { table, rows: batch, overwrite: Some(overwrite) }]).await.map(|()| rows_count)
     }
 
     /// As `write` or `upsert` for each table, and on return all keys are checked. Each node gets one call, as far as a block holds
-    /// its rows. If another transaction holds one of the keys, the rows are rolled back and sent again, to the primaries first.
+    /// its rows.
     ///
     /// # Errors
     /// As `upsert`. If the future is dropped, call `give_up_waiting`, and go back to a savepoint or abort.
     #[boxed]
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         tables.iter().for_each(|one| self.note_inserts(one.table, &one.rows, one.overwrite));
-        self.write_together(tables).await
-    }
-
-    async fn write_together(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
-        if !self.staging.shortcuts.takes(Shortcut::CombinedWrites, true) {
-            for one in tables.chunks(1) {
-                self.send_and_check(one, one[0].table.checks_keys()).await?;
+        let are_combined = self.staging.shortcuts.takes(Shortcut::CombinedWrites, true);
+        for together in tables.chunks(if are_combined { usize::MAX } else { 1 }) {
+            self.send_rows(together).await?;
+            if together.iter().any(|rows| rows.table.checks_keys()) {
+                self.staging.flush().await?;
             }
-            return Ok(());
-        }
-        let before = self.savepoint().await?;
-        self.staging.waiter().waits = false;
-        let sent = self.send_and_check(tables, false).await;
-        self.staging.waiter().waits = true;
-        if sent.as_ref().is_err_and(|error| error.blocked_by().is_some()) {
-            proto::mark!("retry: combined writes met another transaction");
-            Box::pin(self.rollback_to(before)).await?;
-            return self.send_and_check(tables, true).await;
-        }
-        sent
-    }
-
-    async fn send_and_check(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<()> {
-        self.send_rows(tables, ranked).await?;
-        if tables.iter().any(|rows| rows.table.checks_keys()) {
-            self.staging.flush().await?;
         }
         self.check_holders()
     }
 
-    async fn send_rows(&mut self, tables: &[TableRows<'_>], ranked: bool) -> Result<()> {
+    async fn send_rows(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         self.follow_replicas().await?;
+        let ranked = tables.iter().any(|rows| rows.table.checks_keys() || rows.overwrite.is_some());
         let blocks = self.routed(tables, ranked, false).await?;
         self.send(blocks).await
     }
@@ -199,11 +173,20 @@ impl Transaction {
         }
     }
 
-    /// Rank by rank.
+    /// The blocks are sorted by rank.
     pub(super) async fn send(&mut self, blocks: Vec<Block>) -> Result<()> {
         self.lend_reads();
         let blocks = blocks.into_iter().map(|block| Ok((self.cluster.nodes.link(&block.node)?, block)));
-        self.staging.send_ranked(blocks.collect::<Result<_>>()?).await?;
+        let blocks = blocks.collect::<Result<Vec<_>>>()?;
+        if self.staging.may_try_at_once(&blocks) {
+            let Some(sub) = Box::pin(self.staging.try_at_once(blocks.clone())).await? else {
+                return self.check_holders();
+            };
+            proto::mark!("retry: combined writes met another transaction");
+            // Others may already wait for the keys that the attempt had won.
+            self.cluster.leader.call(Request::RolledBack { txn: self.id.number, sub }).await?;
+        }
+        self.staging.send_ranked(blocks).await?;
         self.check_holders()
     }
 

@@ -8,6 +8,7 @@ mod leadership;
 mod membership;
 mod numbers;
 mod retries;
+mod rounds;
 mod savepoints;
 mod stale;
 mod visibility;
