@@ -1,8 +1,8 @@
 //! Tells a node of a decision. One that does not confirm it must not serve readers.
 //!
 //! A node's vote is durable, so it can be told again and need not sync its commit. But `seriatim recover` may be left with that
-//! node's server alone. So the decision must be on that server's disk before the client is answered: in its raft log, or else in the
-//! node's own.
+//! node and one voter: its own server, or any voter if that has no vote. So before the client is answered, the decision must be in the
+//! raft log of each such voter, or else in the node's own log.
 
 use crate::sequencer::Sequencer;
 use crate::sequencer::commit::core::Input;

@@ -17,6 +17,9 @@ const UNDECIDED_BYTES_MAX: usize = 32 << 20;
 /// Proposals nobody waits for before they are written all the same.
 const UNHURRIED_MAX: usize = 1000;
 
+/// A member that keeps up lacks at most a few of the committed entries.
+const LAG_ENTRIES_MAX: u64 = 32;
+
 /// A handle; clones are the same leadership.
 #[derive(Clone)]
 pub struct Leadership {
@@ -124,13 +127,18 @@ impl Leadership {
         self.progress.borrow().committed
     }
 
-    /// Waits until the member has on its disk all proposals that were committed at this call. That may never happen.
-    pub fn stored_by(&self, member: u64) -> impl Future<Output = ()> + use<> {
+    /// Waits until these members have on their disks all that is committed by now. That may never happen. `None`: one of them is so
+    /// far behind that it is probably down.
+    pub fn stored_by(&self, members: Vec<u64>) -> Option<impl Future<Output = ()> + use<>> {
         let (index, stored) = (self.progress.borrow().committed_index, self.stored.clone());
-        async move {
-            let has_all = |stored: &BTreeMap<u64, u64>| stored.get(&member).is_some_and(|last| *last >= index);
-            stored.subscribe().wait_for(has_all).await.map(drop).expect("the sender lives in this future");
-        }
+        let have = move |stored: &BTreeMap<u64, u64>, index: u64| {
+            members.iter().all(|member| stored.get(member).is_some_and(|last| *last >= index))
+        };
+        let are_near = have(&stored.borrow(), index.saturating_sub(LAG_ENTRIES_MAX));
+        are_near.then_some(async move {
+            let mut changes = stored.subscribe();
+            changes.wait_for(|stored| have(stored, index)).await.map(drop).expect("the sender lives in this future");
+        })
     }
 
     /// Waits until it is certain that no other member leads, as it is most of the time: whatever was acknowledged by

@@ -37,8 +37,8 @@ pub trait DecisionLog: Send + Sync + 'static {
     /// Whether the record is durable is not known, and nothing more can be logged.
     async fn sync(&self, position: Position) -> Result<()>;
 
-    /// Waits until the node's server has on its own disk all records that were durable at this call. That may never happen.
-    /// `None`: the node belongs to no voter, so a recovery would not read that log.
+    /// Waits until each voter that a recovery could keep with this node has on its own disk all records that were durable at this
+    /// call. That may never happen. `None`: the node belongs to no server, or such a voter is far behind.
     fn stored_beside(&self, _node: &NodeName) -> Option<BoxFuture<'static, ()>> {
         None
     }
@@ -122,8 +122,13 @@ impl DecisionLog for RaftLog {
 
     fn stored_beside(&self, node: &NodeName) -> Option<BoxFuture<'static, ()>> {
         let configuration = self.driver.configuration();
-        let member = self.server_of(node, &configuration).filter(|member| configuration.voters.contains(member))?;
-        Some(Box::pin(self.leadership.stored_by(member)))
+        let server = self.server_of(node, &configuration)?;
+        // A recovery gives up the nodes of all other voters, and keeps those of servers without a vote.
+        let survivors = match configuration.voters.contains(&server) {
+            true => vec![server],
+            false => configuration.voters.iter().copied().collect(),
+        };
+        Some(Box::pin(self.leadership.stored_by(survivors)?))
     }
 
     fn flush(&self) {
