@@ -67,7 +67,10 @@ async fn a_series_that_crosses_nodes_is_computed_whole() {
     let chunks = session.lines(chunks).await;
     session.run(&format!("CALL timescaledb_experimental.move_chunk('{}', 'dn1', 'dn2')", chunks[0])).await;
     check_answers(&session).await;
-    assert!(session.lines(&explain).await.concat().contains("samples of one series may lie on several data nodes"));
+    let plan = session.lines(&explain).await.concat();
+    // The window of the first step lies before the border, and those of the other two cross it.
+    assert!(plan.contains("samples of one series may lie on several data nodes"), "{plan}");
+    assert!(plan.contains("Rate at 1 steps"), "{plan}");
 
     session.run(&format!("CALL timescaledb_experimental.copy_chunk('{}', 'dn1', 'dn2')", chunks[1])).await;
     cluster.kill(Member::Node(0));

@@ -114,6 +114,25 @@ impl Leaf {
         start..self.grid.count_until(*times_ms.end()).max(start)
     }
 
+    /// The same leaf for some of its steps.
+    pub fn with_steps(&self, steps: Range<usize>) -> Leaf {
+        let grid = Grid { start_ms: self.grid.time_ms(steps.start), count: steps.len(), rest_ms: 0, ..self.grid };
+        Leaf { grid, ..self.clone() }
+    }
+
+    /// Divides the steps into runs. Either no window of a run has samples on both sides of a border, or all its windows may.
+    /// The borders ascend, and a sample at one of them counts as after it.
+    pub fn cut_at(&self, borders_ms: &[i64]) -> Vec<Range<usize>> {
+        let starts = [i64::MIN].into_iter().chain(borders_ms.iter().copied());
+        let lasts = borders_ms.iter().map(|border_ms| border_ms - 1).chain([i64::MAX]);
+        let between = starts.zip(lasts).map(|(start_ms, last_ms)| self.steps_within(start_ms..=last_ms));
+        let mut cuts = vec![0];
+        cuts.extend(between.filter(|steps| !steps.is_empty()).flat_map(|steps| [steps.start, steps.end]));
+        cuts.push(self.grid.count);
+        cuts.dedup();
+        cuts.windows(2).map(|ends| ends[0]..ends[1]).collect()
+    }
+
     /// The name that the selector asks for, or an empty text.
     pub(crate) fn metric(&self) -> &str {
         let named = self.matchers.iter().find(|it| it.name == NAME && it.comparison == Comparison::Equal);

@@ -194,6 +194,19 @@ impl Partial {
         steps.into_iter().try_for_each(|(step, sum)| self.rows.add_histogram(labels, step, sum, &self.leaf))
     }
 
+    /// Takes over the result for the steps from `first_step` on, which [`Leaf::with_steps`] has cut out. The leaf has a function.
+    pub fn insert_steps(&mut self, first_step: usize, mut part: Partial) -> Result<()> {
+        self.merge_annotations(part.take_annotations());
+        for (labels, steps) in part.take_histograms() {
+            self.merge_histograms(&labels, steps.into_iter().map(|(step, sum)| (first_step + step, sum)).collect())?;
+        }
+        let start = first_step * empty_step(&self.leaf).0;
+        for (labels, state) in part.into_rows() {
+            self.rows.of(labels, &self.leaf)?[start..][..state.len()].copy_from_slice(&state);
+        }
+        Ok(())
+    }
+
     pub fn merge_annotations(&mut self, annotations: Annotations) {
         self.annotations.merge(annotations);
     }

@@ -62,6 +62,20 @@ fn partial(leaf: &Leaf) -> Result<Partial> {
     Ok(whole)
 }
 
+#[test]
+fn runs_of_steps_keep_the_windows_at_a_border_apart() {
+    let grid = Grid { start_ms: 0, step_ms: 10, count: 10, rest_ms: 0 };
+    let leaf =
+        Leaf { matchers: Vec::new(), grid, range_ms: 20, function: None, aggregation: None, needs_buckets: false };
+    let cuts = |borders_ms: &[i64]| leaf.cut_at(borders_ms).iter().map(|steps| steps.end).collect::<Vec<_>>();
+    assert_eq!(cuts(&[]), [10]);
+    assert_eq!(cuts(&[30]), [3, 5, 10]);
+    assert_eq!(cuts(&[31]), [4, 5, 10]);
+    // No window fits between these, so their steps are read together.
+    assert_eq!(cuts(&[30, 45]), [3, 7, 10]);
+    assert_eq!(cuts(&[-5, 500]), [2, 10]);
+}
+
 /// The series of a range query with a step at each sample.
 fn shown(text: &str, limits: &Limits) -> Result<String> {
     let grid = Grid::between(0, 45_000, 10_000)?;

@@ -3,6 +3,9 @@
 //! A selector reads the table of samples and any number of measurements, one after another. If two of them have a metric of the same
 //! name, a series may have samples in both. The nodes then compute nothing, and the samples are united here.
 //!
+//! Where the placement of a table's series changes, the steps before and after that border are read by scans of their own. So only the
+//! steps whose windows cross it need samples here.
+//!
 //! A selector starts again in two cases. If it meets a key that remote write did not make, series are identified by their metric and
 //! labels instead. If its samples do not fit into memory, the series are read in shares, one after another.
 
@@ -16,7 +19,7 @@ use crate::selection::{Compiled, Selection, Share};
 use crate::task::{Goal, Identity, Listing, Task};
 use datafusion::common::ScalarValue;
 use datafusion::execution::TaskContext;
-use definitions::measurement::Measurements;
+use definitions::measurement::{Measurements, SCHEMA};
 use foldhash::HashSet;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -24,14 +27,18 @@ use promql::{Answer, Budget, Labels, Leaf, Matcher, NAME, Partial, Query};
 use proto::{Error, Result, SqlState};
 use resources::interrupt;
 use resources::workers::{Rows, move_to_workers};
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use tree::RelationName;
 
 /// How many selectors of a query are read at a time.
 const SCANS_AT_ONCE: usize = 4;
 /// The number of shares grows by this factor, up to the maximum.
 const SHARES_FACTOR: u64 = 4;
 const SHARES_MAX: u64 = 256;
+/// Each border adds two scans. With more borders than this, all steps are read at once.
+const BORDERS_MAX: usize = 32;
 /// Evaluating more than this takes milliseconds, during which the thread's other tasks move elsewhere.
 const QUICK_BYTES_MAX: usize = 4 << 20;
 /// A selector with larger results is merged on the query threads.
@@ -49,6 +56,9 @@ pub trait Tables: Send + Sync {
 
     /// `None` where there is no session.
     fn measurements(&self) -> Option<&dyn Measurements>;
+
+    /// The times, within this range of microseconds, from which some series of the table lie on another node. They decide no result.
+    fn borders_us(&self, table: &RelationName, times_us: RangeInclusive<i64>) -> Vec<i64>;
 
     /// Plans a scan. It starts when its first batch is asked for.
     fn scan(&self, scan: Scan, params: Vec<ScalarValue>) -> BoxFuture<'_, Result<Rows>>;
@@ -112,12 +122,14 @@ impl Reading {
     /// Plans the scans of a query without running them.
     pub(crate) async fn plan(&self, query: &Query) -> Result<()> {
         for leaf in query.leaves() {
-            let (task, times_ms) = (task_of(leaf), leaf.times_ms());
-            let sources = self.sources(&task.selection).await?;
-            for measurement in &sources.measurements {
-                drop(self.scan_points(measurement, &task, &times_ms).await?);
+            let sources = self.sources(&task_of(leaf).selection).await?;
+            for part in self.runs_of_steps(leaf, &sources).into_iter().map(|steps| leaf.with_steps(steps)) {
+                let (task, times_ms) = (task_of(&part), part.times_ms());
+                for measurement in &sources.measurements {
+                    drop(self.scan_points(measurement, &task, &times_ms).await?);
+                }
+                drop(self.scan_samples(sources.samples, &task, sources.identity(&leaf.matchers), &times_ms).await?);
             }
-            drop(self.scan_samples(sources.samples, &task, sources.identity(&leaf.matchers), &times_ms).await?);
         }
         Ok(())
     }
@@ -160,7 +172,31 @@ impl Reading {
     async fn leaf(&self, leaf: &Leaf) -> Result<Merged> {
         let (task, times_ms) = (task_of(leaf), leaf.times_ms());
         let sources = self.compared_sources(&task.selection, &times_ms).await?;
-        self.merged(&sources, task, &times_ms).await
+        let runs = self.runs_of_steps(leaf, &sources);
+        if runs.len() == 1 {
+            return self.merged(&sources, task, &times_ms).await;
+        }
+        let (mut whole, account) = (Partial::new(leaf), Account::new(&self.context));
+        for steps in runs {
+            let part = leaf.with_steps(steps.clone());
+            let merged = self.merged(&sources, task_of(&part), &part.times_ms()).await?;
+            whole.insert_steps(steps.start, merged.partial.expect("the task is a leaf"))?;
+            account.resize(whole.bytes())?;
+        }
+        Ok(Merged { partial: Some(whole), items: Collector::default(), account })
+    }
+
+    /// The steps of a leaf, cut where the placement of its series changes.
+    fn runs_of_steps(&self, leaf: &Leaf, sources: &Sources<'_>) -> Vec<Range<usize>> {
+        if leaf.grid.count == 1 || sources.overlap {
+            return leaf.cut_at(&[]);
+        }
+        let measurements = sources.measurements.iter().map(|it| RelationName::written(Some(SCHEMA), &it.table));
+        let tables = measurements.chain(sources.samples.map(|table| table.name.clone()));
+        let [first_us, last_us] = [*leaf.times_ms().start(), *leaf.times_ms().end()].map(|ms| ms.saturating_mul(1000));
+        let borders_us = tables.flat_map(|table| self.tables.borders_us(&table, first_us..=last_us));
+        let borders_ms = Vec::from_iter(borders_us.map(|us| us.div_euclid(1000)).collect::<BTreeSet<_>>());
+        leaf.cut_at(if borders_ms.len() <= BORDERS_MAX { &borders_ms } else { &[] })
     }
 
     /// Goes by the catalog alone. A role needs no privilege on the table of samples to read a measurement.

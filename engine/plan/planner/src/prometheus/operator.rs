@@ -1,7 +1,7 @@
 //! The operator of a call. It answers each row of arguments that its input gives, which is one at most.
 
 use super::scan::{ScanRunner, Sources};
-use crate::context::{Scope, session_catalog};
+use crate::context::{Relation, Scope, session_catalog};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -18,16 +18,20 @@ use datafusion::physical_plan::{
     ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream, execute_stream,
 };
 use definitions::measurement::Measurements;
+use exec::fragment::shards;
 use functions::error::{from_datafusion, raise};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
+use proto::{Shortcut, TimeRanges};
 use resources::workers::Rows;
 use samples::{Reading, SampleTable, Scan, Tables, parts_schema, points_schema};
 use semantics::plans::{Plan, TreeWalk};
 use semantics::{local_operator, operator_methods};
 use std::future::ready;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use tree::RelationName;
 
 const SHOWN_MAX: usize = 32;
 
@@ -152,6 +156,20 @@ impl Tables for Scans {
 
     fn measurements(&self) -> Option<&dyn Measurements> {
         self.scope.context.relations.measurements()
+    }
+
+    fn borders_us(&self, table: &RelationName, times_us: RangeInclusive<i64>) -> Vec<i64> {
+        let context = &self.scope.context;
+        if !context.settings.shortcuts.allows(Shortcut::PushDown) {
+            return Vec::new();
+        }
+        let relation = match context.relations.relation(table) {
+            Some(Relation::Restricted(restricted)) => context.relations.relation(&restricted.source),
+            relation => relation,
+        };
+        let Some(Relation::Table { chunks, .. }) = relation else { return Vec::new() };
+        let times = TimeRanges::between(*times_us.start(), times_us.end().saturating_add(1));
+        shards::borders(chunks.matching(&[times], |_| true))
     }
 
     fn scan(&self, scan: Scan, params: Vec<ScalarValue>) -> BoxFuture<'_, proto::Result<Rows>> {

@@ -135,6 +135,23 @@ pub fn homes(chunks: &[Arc<definitions::ChunkDef>]) -> Homes {
     united(chunks.iter().map(|chunk| (home(chunk), &chunk.slots)))
 }
 
+/// The times at which a slot comes to be read on another node. Between two of them, equal space values are on one node.
+pub fn borders(mut chunks: Vec<Arc<definitions::ChunkDef>>) -> Vec<i64> {
+    chunks.sort_by_key(|chunk| chunk.time.start());
+    let (mut borders, mut known) = (Vec::new(), Homes::new());
+    for slice in chunks.chunk_by(|a, b| a.time == b.time) {
+        let own = homes(slice);
+        if !disjoint(&known, &own) {
+            borders.push(slice[0].time.start());
+            known.clear();
+        }
+        if known != own {
+            known = united(known.iter().chain(&own));
+        }
+    }
+    borders
+}
+
 /// `name@3` as users know it. Quoted texts stay as they are.
 pub fn plain(expr: &str) -> String {
     let (mut text, mut rest) = (String::with_capacity(expr.len()), expr);
