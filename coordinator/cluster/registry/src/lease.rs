@@ -3,7 +3,7 @@
 use crate::SessionRegistry;
 use cluster::admin::Mail;
 use gateway::Cluster;
-use proto::{Error, Result, SqlState, boxed};
+use proto::{Error, Result, SqlState};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -21,8 +21,7 @@ impl SessionRegistry {
     ///
     /// # Errors
     /// When this lease has ended, too.
-    #[boxed]
-    pub async fn attach<'a>(self: &'a Arc<Self>, cluster: Arc<Cluster>) -> Result<()> {
+    pub async fn attach(self: &Arc<Self>, cluster: Arc<Cluster>) -> Result<()> {
         let mut former = std::mem::take(&mut *self.mail_task.lock());
         former.shutdown().await;
         self.delivered_count.send_replace(0);
