@@ -9,7 +9,7 @@ use std::fmt;
 use std::str::FromStr;
 
 macro_rules! shortcuts {
-    ($(#[doc = $description:literal] $variant:ident = $name:literal,)*) => {
+    ($(#[doc = $description:literal] $variant:ident = $name:literal gains $gain:literal,)*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Shortcut {
             $(#[doc = $description] $variant,)*
@@ -28,6 +28,11 @@ macro_rules! shortcuts {
                 [$($description,)*][self as usize].trim()
             }
 
+            /// The processor time without it over the time with it, on the workload of `bench shortcuts` that it helps most.
+            pub fn gain(self) -> f64 {
+                [$($gain,)*][self as usize]
+            }
+
             /// Marks it as taken or declined. The methods of [`Shortcuts`] that decide do this themselves.
             pub fn note(self, is_taken: bool) {
                 match (self, is_taken) {
@@ -42,131 +47,131 @@ macro_rules! shortcuts {
 shortcuts! {
     // Caches
     /// Statements that differ only in constants are parsed and bound once. So are the scans of PromQL.
-    StatementCache = "statement_cache",
+    StatementCache = "statement_cache" gains 17.0,
     /// A repeated statement keeps its optimized plan.
-    PlanCache = "plan_cache",
+    PlanCache = "plan_cache" gains 18.0,
     /// A cached plan also keeps its operators and fragments.
-    PlanTemplates = "plan_templates",
+    PlanTemplates = "plan_templates" gains 9.8,
     /// A cached plan that has read few rows runs in one stream, and its answer comes in one message.
-    SmallQueries = "small_queries",
+    SmallQueries = "small_queries" gains 3.8,
     /// Data nodes keep decoded fragments and compiled writes by key.
-    NodeCache = "node_cache",
+    NodeCache = "node_cache" gains 2.1,
     /// A data node runs a simple, cached fragment over few rows without operators.
-    Pipelines = "pipelines",
+    Pipelines = "pipelines" gains 2.0,
     /// Routines keep their bound expressions and prepared statements.
-    RoutineCache = "routine_cache",
+    RoutineCache = "routine_cache" gains 3.4,
     /// A subquery that runs for each row keeps its plan, the rows of small tables, and its results for equal values.
-    SubqueryCache = "subquery_cache",
+    SubqueryCache = "subquery_cache" gains 1.7,
     /// The prepared defaults and rules of a table, and the queries of its constraints, are kept.
-    WriteCaches = "write_caches",
+    WriteCaches = "write_caches" gains 1.9,
     /// A foreign key needs no query for a key that was written or found before.
-    KeyCache = "key_cache",
+    KeyCache = "key_cache" gains 2.1,
     /// Remote write keeps the texts of the labels that it has seen.
-    LabelCache = "label_cache",
+    LabelCache = "label_cache" gains 1.3,
     /// Scans keep the pages of segments in memory, decoded or in a compact form.
-    PageCache = "page_cache",
+    PageCache = "page_cache" gains 1.5,
 
     // Plans
     /// Data nodes compute as much of a query as they can, instead of sending bare rows.
-    PushDown = "push_down",
+    PushDown = "push_down" gains 3.0,
     /// The small side of a join is sent to the nodes of the other side.
-    BroadcastJoins = "broadcast_joins",
+    BroadcastJoins = "broadcast_joins" gains 1.8,
     /// Data nodes send each other the rows of a large join.
-    ShuffleJoins = "shuffle_joins",
+    ShuffleJoins = "shuffle_joins" gains 1.2,
     /// Scans skip rows by the keys of a join's other side, and by the results of subqueries.
-    RuntimeFilters = "runtime_filters",
+    RuntimeFilters = "runtime_filters" gains 3.3,
     /// Chunks and partitions that cannot match a query's conditions are not read.
-    ChunkExclusion = "chunk_exclusion",
+    ChunkExclusion = "chunk_exclusion" gains 13.0,
     /// Scans skip rows by statistics, dictionaries and indexes.
-    ScanPredicates = "scan_predicates",
+    ScanPredicates = "scan_predicates" gains 4.4,
     /// System catalogs make only the rows that conditions, join keys and the arguments of functions ask for.
-    CatalogLookups = "catalog_lookups",
+    CatalogLookups = "catalog_lookups" gains 10.0,
     /// A query for the first or last row of each series skips the other rows.
-    LastPoints = "last_points",
+    LastPoints = "last_points" gains 16.0,
     /// A sort with a limit, `min`, `max` and the first groups skip the rows that cannot be wanted.
-    TimeLimits = "time_limits",
+    TimeLimits = "time_limits" gains 12.0,
     /// A query for its first rows tries the newest chunks or the first rows of a table, and more only if these were too few.
-    Widening = "widening",
+    Widening = "widening" gains 13.0,
     /// Data nodes drop the rows that rank too low for a condition on `row_number()` or `rank()`.
-    RankedRows = "ranked_rows",
+    RankedRows = "ranked_rows" gains 13.0,
     /// Subqueries become joins.
-    Unnest = "unnest",
+    Unnest = "unnest" gains 37.0,
     /// A subquery that is no join runs once for a batch of outer rows.
-    SubqueryBatches = "subquery_batches",
+    SubqueryBatches = "subquery_batches" gains 7.2,
     /// Joins are reordered by statistics.
-    JoinOrder = "join_order",
+    JoinOrder = "join_order" gains 27.0,
     /// The conditions on one side of a join also apply below the aggregates, windows and subqueries of the other side.
-    JoinRestrictions = "join_restrictions",
+    JoinRestrictions = "join_restrictions" gains 3.9,
     /// The smaller side of a join becomes its hash table, instead of the left one.
-    BuildSides = "build_sides",
+    BuildSides = "build_sides" gains 4.3,
     /// Conditions move below joins, groups and subqueries even if no expression there can fail.
-    FilterPushDown = "filter_push_down",
+    FilterPushDown = "filter_push_down" gains 18.0,
     /// A large input is grouped before it is joined.
-    EagerAggregation = "eager_aggregation",
+    EagerAggregation = "eager_aggregation" gains 1.2,
     /// A `WITH` query, a view or a subquery that a statement reads several times is computed once.
-    SharedSubplans = "shared_subplans",
+    SharedSubplans = "shared_subplans" gains 1.5,
     /// A join that finds its estimates wrong builds or broadcasts its other side.
-    AdaptiveJoins = "adaptive_joins",
+    AdaptiveJoins = "adaptive_joins" gains 2.1,
     /// A query of a hypertable is answered from its continuous aggregates.
-    ContinuousAggregates = "continuous_aggregates",
+    ContinuousAggregates = "continuous_aggregates" gains 12.0,
     /// A query computes a user-defined function itself, instead of calling the session for each row.
-    FunctionInlining = "function_inlining",
+    FunctionInlining = "function_inlining" gains 7.4,
     /// The optimizer applies its optional rules, such as those for common subexpressions, `DISTINCT` and long lists.
-    OptimizerRules = "optimizer_rules",
+    OptimizerRules = "optimizer_rules" gains 1.9,
 
     // Operators
     /// Seriatim's aggregation runs instead of DataFusion's.
-    OwnAggregates = "own_aggregates",
+    OwnAggregates = "own_aggregates" gains 3.0,
     /// Seriatim's sorts run instead of DataFusion's.
-    OwnSorts = "own_sorts",
+    OwnSorts = "own_sorts" gains 1.3,
     /// Seriatim's window functions run instead of DataFusion's.
-    OwnWindows = "own_windows",
+    OwnWindows = "own_windows" gains 3.5,
     /// Seriatim's hash join runs instead of DataFusion's.
-    OwnJoins = "own_joins",
+    OwnJoins = "own_joins" gains 3.1,
     /// A join by inequalities searches sorted rows, instead of comparing all pairs.
-    RangeJoins = "range_joins",
+    RangeJoins = "range_joins" gains 96.0,
     /// A recursive query keeps the rows that each of its steps is joined with.
-    KeptSides = "kept_sides",
+    KeptSides = "kept_sides" gains 23.0,
     /// Filters, select lists and PL/pgSQL use special code for comparisons, arithmetic, regular expressions and functions of time.
-    OwnExpressions = "own_expressions",
+    OwnExpressions = "own_expressions" gains 14.0,
     /// `count`, `min`, `max`, `first` and `last` use the metadata of segments.
-    MetadataAggregates = "metadata_aggregates",
+    MetadataAggregates = "metadata_aggregates" gains 11.0,
     /// Text columns stay dictionary-encoded after the scan.
-    Dictionaries = "dictionaries",
+    Dictionaries = "dictionaries" gains 4.1,
     /// A trigger function without SQL runs over many rows at once.
-    BatchTriggers = "batch_triggers",
+    BatchTriggers = "batch_triggers" gains 17.0,
     /// Arrow Flight clients fetch large results from the data nodes.
-    FlightEndpoints = "flight_endpoints",
+    FlightEndpoints = "flight_endpoints" gains 1.8,
     /// Results and `COPY TO` use special code for common numbers, times and texts. `COPY TO` searches many rows at once for bytes to escape.
-    ColumnFormatting = "column_formatting",
+    ColumnFormatting = "column_formatting" gains 1.6,
 
     // Writes
     /// An `INSERT` of constants puts them straight into columns.
-    ConstantInserts = "constant_inserts",
+    ConstantInserts = "constant_inserts" gains 4.5,
     /// Pipelined runs of one `INSERT`, or of one `UPDATE` or `DELETE` by key, are written together.
-    PipelinedInserts = "pipelined_inserts",
+    PipelinedInserts = "pipelined_inserts" gains 7.3,
     /// An `INSERT` of one row computes its expressions without a query.
-    SingleRowInserts = "single_row_inserts",
+    SingleRowInserts = "single_row_inserts" gains 4.4,
     /// An `UPDATE`, `DELETE` or upsert of one row by a unique key runs on the row's node, without a query.
-    WritesByKey = "writes_by_key",
+    WritesByKey = "writes_by_key" gains 1.4,
     /// Data nodes replace the rows of simple upserts and of agents, without a join.
-    Overwrites = "overwrites",
+    Overwrites = "overwrites" gains 3.0,
     /// New rows go to all data nodes at once, in one call for all tables and replicas of a node.
-    CombinedWrites = "combined_writes",
+    CombinedWrites = "combined_writes" gains 3.0,
     /// The series keys that the server has made for an agent's points are not computed again.
-    TrustedSeriesKeys = "trusted_series_keys",
+    TrustedSeriesKeys = "trusted_series_keys" gains 1.7,
     /// Statements that want the same row queue for it. `SKIP LOCKED` does not try each row that is held.
-    RowQueues = "row_queues",
+    RowQueues = "row_queues" gains 3.4,
     /// A data node stages a small write on the thread that receives it.
-    InPlaceWrites = "in_place_writes",
+    InPlaceWrites = "in_place_writes" gains 1.2,
     /// A few rows are sent together with their commit, which may also take the lock of their table.
-    RowsWithCommit = "rows_with_commit",
+    RowsWithCommit = "rows_with_commit" gains 1.2,
     /// A write by key is sent together with its commit.
-    KeyedCommits = "keyed_commits",
+    KeyedCommits = "keyed_commits" gains 1.3,
     /// A transaction that wrote to one node commits without a vote.
-    OnePhaseCommits = "one_phase_commits",
+    OnePhaseCommits = "one_phase_commits" gains 2.3,
     /// A restore of a whole cluster sends the backup's segments to the data nodes, instead of loading their rows.
-    RestoredSegments = "restored_segments",
+    RestoredSegments = "restored_segments" gains 12.0,
 }
 
 impl Shortcut {
@@ -308,6 +313,11 @@ impl<'de> Deserialize<'de> for Shortcuts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_shortcut_gains_at_least_a_tenth() {
+        assert_eq!(Shortcut::ALL.iter().find(|shortcut| shortcut.gain() < 1.1), None);
+    }
 
     #[test]
     fn a_peer_disables_the_same_shortcuts_and_passes_over_those_that_it_lacks() {

@@ -38,8 +38,10 @@ async fn the_functions_are_those_of_the_server() {
 
 #[test]
 fn the_shortcuts_are_those_of_the_code() {
-    let rows = Shortcut::ALL.iter().map(|shortcut| vec![code(shortcut.name()), shortcut.description().to_owned()]);
-    let table = Part::Table { header: &["Name", "What it does"], rows: rows.collect() };
+    let rows = Shortcut::ALL
+        .iter()
+        .map(|shortcut| vec![code(shortcut.name()), shortcut.gain().to_string(), shortcut.description().to_owned()]);
+    let table = Part::Table { header: &["Name", "Gain", "What it does"], rows: rows.collect() };
     check("docs/reference/shortcuts.md", Parts::from([("shortcuts".to_owned(), table)]));
 }
 
