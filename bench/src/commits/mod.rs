@@ -1,10 +1,11 @@
-//! What a few rows cost on three servers, asked through one that does not lead. The peer is a PostgreSQL with a synchronous
-//! standby and plain tables. All processes of each side are counted.
+//! What a few rows cost on three servers. The peer is a PostgreSQL with a synchronous standby and plain tables. All processes of
+//! each side are counted.
 //!
-//! `cases` has the statements, and `calls` counts system calls.
+//! `cases` has the statements of a lone client, and `calls` counts its system calls. `concurrent` measures many clients.
 
 mod calls;
 mod cases;
+mod concurrent;
 
 use crate::args::PlaceArgs;
 use crate::cluster::{backend_id, processor_time};
@@ -27,8 +28,8 @@ const TRACED_RUNS: u32 = 500;
 
 #[derive(Parser)]
 pub struct CommitsArgs {
-    /// A PostgreSQL on this machine that trusts the role `postgres`, e.g. `127.0.0.1:5432`. Its tables `readings` and
-    /// `checked_readings` are dropped.
+    /// A PostgreSQL on this machine that trusts the role `postgres`, e.g. `127.0.0.1:5432`. Its tables `readings`,
+    /// `checked_readings`, `sensor_readings`, `linked_readings` and `linked_sensors` are dropped.
     #[arg(long, requires = "standby")]
     against: Option<SocketAddr>,
     /// Its synchronous standby, on this machine too.
@@ -37,10 +38,10 @@ pub struct CommitsArgs {
     /// Another seriatim, which is measured in the same way.
     #[arg(long)]
     baseline: Option<PathBuf>,
-    /// Connections that commit at the same time.
-    #[arg(long, value_delimiter = ',', default_value = "1,8,64")]
+    /// Connections that commit at the same time, one run for each number. They are spread over the servers.
+    #[arg(long, value_delimiter = ',', default_value = "1,96", value_parser = clap::value_parser!(u32).range(1..))]
     clients: Vec<u32>,
-    /// Seconds for each case on each side.
+    /// Seconds for each case on each side. The runs of `--clients` take that long twice.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     #[command(flatten)]
@@ -49,7 +50,8 @@ pub struct CommitsArgs {
 
 struct Side {
     name: &'static str,
-    addr: SocketAddr,
+    /// The first of our servers does not lead, and a lone client uses it.
+    addrs: Vec<SocketAddr>,
     /// These processes are counted, and their children.
     parents: Vec<u32>,
     inserted: AtomicU64,
@@ -66,19 +68,25 @@ pub async fn run(args: &CommitsArgs) -> Result<()> {
     if let Some((primary, standby)) = args.against.zip(args.standby) {
         sides.push(Side::postgres(primary, standby).await?);
     }
-    sides.iter().try_for_each(Side::create_tables)?;
-    tokio::task::block_in_place(|| measure(args, &sides))?;
+    for side in &sides {
+        TABLES.into_iter().try_for_each(|(table, check)| side.create_table(table, check))?;
+    }
+    let length = Duration::from_secs(args.seconds);
+    tokio::task::block_in_place(|| measure_lone_client(&sides, length))?;
     for side in &sides {
         let count = "SELECT (SELECT count(*) FROM readings) + (SELECT count(*) FROM checked_readings)";
-        let stored: u64 = value(&connect(&url(side.addr)).await?, count).await?.parse()?;
+        let stored: u64 = value(&connect(&url(side.addrs[0])).await?, count).await?.parse()?;
         let sent = side.inserted.load(Ordering::Relaxed);
         ensure!(stored == sent, "{} has {stored} rows instead of {sent}", side.name);
+    }
+    for count in &args.clients {
+        concurrent::run(&sides, *count, length).await?;
     }
     Ok(())
 }
 
-fn measure(args: &CommitsArgs, sides: &[Side]) -> Result<()> {
-    let (names, length) = (sides.iter().map(|side| side.name).collect::<Vec<_>>(), Duration::from_secs(args.seconds));
+fn measure_lone_client(sides: &[Side], length: Duration) -> Result<()> {
+    let names = sides.iter().map(|side| side.name).collect::<Vec<_>>();
     let mut clients = sides.iter().map(Side::connect).collect::<Result<Vec<_>>>()?;
 
     print_header("Processor time, ms", &names);
@@ -87,19 +95,12 @@ fn measure(args: &CommitsArgs, sides: &[Side]) -> Result<()> {
         let mut row = vec![0.0; sides.len()];
         clients.iter_mut().try_for_each(|client| (0..WARM_RUNS).try_for_each(|_| client.run(case)))?;
         for at in (0..TURNS).flat_map(|_| 0..sides.len()) {
-            row[at] += sides[at].mean_ms(length / TURNS, || clients[at].run(case))? / f64::from(TURNS);
+            row[at] += sides[at].mean_ms(|| repeat(length / TURNS, || clients[at].run(case)))? / f64::from(TURNS);
         }
         print_row(name, &row);
         rows.push(row);
     }
     print_summary("all cases", &rows);
-
-    print_header("One-row commits a second", &names);
-    for count in &args.clients {
-        let rates =
-            sides.iter().map(|side| rate(*count, length, |_| side.connect(), |client| client.run(Case::Insert)));
-        print_row(&format!("clients: {count}"), &rates.collect::<Result<Vec<_>>>()?);
-    }
 
     print_header("For an `INSERT` of one row", &names);
     let counts = sides.iter().zip(&mut clients).map(|(side, client)| {
@@ -117,8 +118,9 @@ fn measure(args: &CommitsArgs, sides: &[Side]) -> Result<()> {
 impl Side {
     async fn start(name: &'static str, binary: &Path, scratch: &Path) -> Result<Side> {
         let servers = Servers::start_with(binary, scratch, VOTERS, Vec::new()).await?;
-        let addr = servers.all[(servers.leader().await? + 1) % VOTERS].sql_addr;
-        Ok(Side { name, addr, parents: servers.ids(), inserted: AtomicU64::new(0), servers: Some(servers) })
+        let leader = servers.leader().await?;
+        let addrs = (1..=VOTERS).map(|offset| servers.all[(leader + offset) % VOTERS].sql_addr).collect();
+        Ok(Side { name, addrs, parents: servers.ids(), inserted: AtomicU64::new(0), servers: Some(servers) })
     }
 
     async fn postgres(addr: SocketAddr, standby: SocketAddr) -> Result<Side> {
@@ -129,25 +131,23 @@ impl Side {
         for client in &clients {
             parents.push(parent(backend_id(client).await?).context("a backend has ended")?);
         }
-        Ok(Side { name: "PostgreSQL", addr, parents, inserted: AtomicU64::new(0), servers: None })
+        Ok(Side { name: "PostgreSQL", addrs: vec![addr], parents, inserted: AtomicU64::new(0), servers: None })
     }
 
-    fn create_tables(&self) -> Result<()> {
-        let mut wire = Wire::connect(self.addr, "")?;
-        for (table, check) in TABLES {
-            wire.query(&format!(
-                "DROP TABLE IF EXISTS {table};
-                 CREATE TABLE {table} (sensor int, time timestamptz, value float8 {check}, PRIMARY KEY (sensor, time))"
-            ))?;
-            if self.servers.is_some() {
-                wire.query(&format!("SELECT create_hypertable('{table}', 'time')"))?;
-            }
+    fn create_table(&self, table: &str, check: &str) -> Result<()> {
+        let mut wire = Wire::connect(self.addrs[0], "")?;
+        wire.query(&format!(
+            "DROP TABLE IF EXISTS {table};
+             CREATE TABLE {table} (sensor int, time timestamptz, value float8 {check}, PRIMARY KEY (sensor, time))"
+        ))?;
+        if self.servers.is_some() {
+            wire.query(&format!("SELECT create_hypertable('{table}', 'time')"))?;
         }
         Ok(())
     }
 
     fn connect(&self) -> Result<Client<'_>> {
-        Client::connect(self.addr, &self.inserted)
+        Client::connect(self.addrs[0], &self.inserted)
     }
 
     fn ids(&self) -> Vec<u32> {
@@ -156,10 +156,10 @@ impl Side {
         all.filter(|id| self.parents.contains(id) || parent(*id).is_some_and(|it| self.parents.contains(&it))).collect()
     }
 
-    /// The processor time of one run of `work`. A process that ends meanwhile is not counted.
-    fn mean_ms(&self, length: Duration, work: impl FnMut() -> Result<()>) -> Result<f64> {
+    /// The processor time of one run. `work` returns the number of its runs. A process that ends meanwhile is not counted.
+    fn mean_ms(&self, work: impl FnOnce() -> Result<f64>) -> Result<f64> {
         let before = self.ids().into_iter().filter_map(|id| Some((id, processor_time(id).ok()?))).collect::<Vec<_>>();
-        let runs = repeat(length, work)?;
+        let runs = work()?;
         let used = before.into_iter().filter_map(|(id, before)| processor_time(id).ok()?.checked_sub(before));
         Ok(used.sum::<Duration>().as_secs_f64() * 1e3 / runs)
     }
@@ -170,24 +170,28 @@ impl Side {
 /// # Errors
 /// The server's.
 pub fn of_one_row_per_s(addr: SocketAddr, clients: u32, length: Duration) -> Result<f64> {
-    let connect = |number| Ok((Wire::connect(addr, "")?, format!("INSERT INTO a VALUES ('2024-01-01', {number}, 0)")));
-    tokio::task::block_in_place(|| rate(clients, length, connect, |(wire, sql)| wire.query(sql).map(drop)))
+    let connect = |number: u32| {
+        anyhow::Ok((Wire::connect(addr, "")?, format!("INSERT INTO a VALUES ('2024-01-01', {number}, 0)")))
+    };
+    tokio::task::block_in_place(|| {
+        let mut all = (0..clients).map(connect).collect::<Result<Vec<(Wire, String)>>>()?;
+        let started = Instant::now();
+        let runs = repeat_together(all.as_mut_slice(), length, |(wire, sql)| wire.query(sql).map(drop))?;
+        Ok(runs / started.elapsed().as_secs_f64())
+    })
 }
 
-/// How often a second `count` clients do their `work`, each on its own thread.
-fn rate<C: Send>(
-    count: u32,
+/// Returns how often all clients have done their `work`, each on its own thread.
+fn repeat_together<C: Send>(
+    clients: &mut [C],
     length: Duration,
-    connect: impl Fn(u32) -> Result<C>,
     work: impl Fn(&mut C) -> Result<()> + Sync,
 ) -> Result<f64> {
-    let (mut clients, started) = ((0..count).map(connect).collect::<Result<Vec<_>>>()?, Instant::now());
-    let runs = std::thread::scope(|scope| {
+    std::thread::scope(|scope| {
         let threads = clients.iter_mut().map(|client| scope.spawn(|| repeat(length, || work(client))));
         let threads = threads.collect::<Vec<_>>();
         threads.into_iter().map(|thread| thread.join().expect("a client does not panic")).sum::<Result<f64>>()
-    })?;
-    Ok(runs / started.elapsed().as_secs_f64())
+    })
 }
 
 /// Returns how often `work` has run.
