@@ -8,18 +8,21 @@ use std::path::PathBuf;
 
 #[derive(Parser)]
 pub struct ScaleOutArgs {
-    /// Another seriatim, whose three servers are measured in the same run.
+    /// Another seriatim, which is measured in the same way after each size.
     #[arg(long)]
     pub baseline: Option<PathBuf>,
-    /// Sizes of the clusters whose leader has neither rows nor clients.
+    /// Sizes of the clusters. Each is compared with the smallest.
     #[arg(long, value_delimiter = ',', default_value = "3,6,12", value_parser = clap::value_parser!(u32).range(3..=32))]
     pub servers: Vec<u32>,
-    /// Requests that are under way at the same time.
-    #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Clients of each server.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     pub clients: u32,
-    /// Seconds for each workload and cluster.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
-    pub seconds: u64,
+    /// Requests of each client. Single rows are written and read ten times as often.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    pub requests: u32,
+    /// Delay of each link between servers under load, in each direction.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=100))]
+    pub delay_ms: u64,
     /// Only the workloads with this in their name.
     #[arg(long)]
     pub only: Option<String>,

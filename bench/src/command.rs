@@ -49,13 +49,13 @@ pub enum Command {
     Rules(RulesArgs),
     /// TSBS or the web events with more and more rows: how cost grows.
     Scale(ScaleArgs),
-    /// Processor time of each server in seven workloads, and what follows for more machines.
+    /// Processor time, messages, fsyncs and round trips for a request, as servers, clients and rows grow together.
     ScaleOut(ScaleOutArgs),
     /// What more tables, chunks, roles and clients cost, in processor time.
     Growth(GrowthArgs),
     /// What pages, queues, range joins, subqueries and short statements cost, in processor time.
     Lookups(LookupsArgs),
-    /// What single rows and small batches cost on three servers, beside a PostgreSQL with a synchronous standby.
+    /// What small commits of one client and of many cost on three servers, beside a PostgreSQL with a synchronous standby.
     Commits(CommitsArgs),
     /// Logical replication: its cost for commits, its delay and its rate; and the rate of `import --follow`.
     Changes(ChangesArgs),

@@ -53,7 +53,7 @@ fn line(number: usize, fields: usize) -> String {
     )
 }
 
-pub async fn send(addr: SocketAddr, bodies: impl Iterator<Item = &String>) -> Result<()> {
+async fn send(addr: SocketAddr, bodies: impl Iterator<Item = &String>) -> Result<()> {
     for body in bodies {
         let (mut socket, mut answer) = (TcpStream::connect(addr).await?, String::new());
         socket

@@ -3,7 +3,7 @@
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
-//! `scale-out` shows how the work divides among servers. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
+//! `scale-out` shows what more servers cost a request. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
 //! `application` keeps weeks of readings, and asks for another series each time. `moving-in` imports from InfluxDB and Prometheus.
@@ -45,6 +45,7 @@ mod pgbench;
 mod positions;
 mod process;
 mod profile;
+mod relay;
 mod replicas;
 mod report;
 mod rules;

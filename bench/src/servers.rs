@@ -4,10 +4,12 @@ use crate::cluster::{leader_among, peak_mib, processor_time, until_idle};
 use crate::http::Connection;
 use crate::load::{connect, value};
 use crate::process::{Process, remove_dir, scratch_dir, tied_command};
+use crate::relay::Relay;
 use anyhow::{Context, Result, bail, ensure};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -39,6 +41,8 @@ pub struct Servers {
     peers: String,
     /// For every server.
     flags: Vec<String>,
+    /// If there is one, the servers reach each other through it.
+    relay: Option<Arc<Relay>>,
     dir: PathBuf,
     /// It comes last, so that it is removed after the processes have ended.
     _scratch: Option<TempDir>,
@@ -53,7 +57,20 @@ impl Servers {
     /// As `start`, with other flags for every server.
     pub async fn start_with(binary: &Path, scratch: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
         let scratch = scratch_dir(scratch)?;
-        let servers = Servers::start_in(binary, scratch.path(), count, flags).await?;
+        let servers = Servers::start_in(binary, scratch.path(), count, flags, None).await?;
+        Ok(Servers { _scratch: Some(scratch), ..servers })
+    }
+
+    /// As `start_with`, with the relay on every link between two servers.
+    pub async fn start_relayed(
+        binary: &Path,
+        scratch: &Path,
+        count: usize,
+        flags: Vec<String>,
+        relay: Arc<Relay>,
+    ) -> Result<Servers> {
+        let scratch = scratch_dir(scratch)?;
+        let servers = Servers::start_in(binary, scratch.path(), count, flags, Some(relay)).await?;
         Ok(Servers { _scratch: Some(scratch), ..servers })
     }
 
@@ -65,14 +82,21 @@ impl Servers {
     /// As `open`, with another budget.
     pub async fn open_with(binary: &Path, dir: &Path, memory_gib: u32) -> Result<Servers> {
         std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
-        Servers::start_in(binary, dir, VOTERS, vec![ELECTION_TIMEOUT.to_owned(), format!("--memory={memory_gib}GiB")])
-            .await
+        let flags = vec![ELECTION_TIMEOUT.to_owned(), format!("--memory={memory_gib}GiB")];
+        Servers::start_in(binary, dir, VOTERS, flags, None).await
     }
 
-    async fn start_in(binary: &Path, dir: &Path, count: usize, flags: Vec<String>) -> Result<Servers> {
-        let peers = (1..=VOTERS).map(|number| Ok(lasting_addr(dir, number, "raft")?.to_string()));
-        let peers = peers.collect::<Result<Vec<_>>>()?.join(",");
-        let mut servers = Servers { all: Vec::new(), peers: peers.clone(), flags, dir: dir.to_owned(), _scratch: None };
+    async fn start_in(
+        binary: &Path,
+        dir: &Path,
+        count: usize,
+        flags: Vec<String>,
+        relay: Option<Arc<Relay>>,
+    ) -> Result<Servers> {
+        let mut servers =
+            Servers { all: Vec::new(), peers: String::new(), flags, relay, dir: dir.to_owned(), _scratch: None };
+        let peers = (1..=VOTERS).map(|number| servers.advertise(number)).collect::<Result<Vec<_>>>()?.join(",");
+        servers.peers.clone_from(&peers);
         for number in 1..=VOTERS {
             servers.spawn(binary, &["--peers", &peers, "--member", &number.to_string()])?;
         }
@@ -85,20 +109,28 @@ impl Servers {
 
     /// Adds a server and waits for it, so that their numbers follow their order.
     pub async fn join(&mut self, binary: &Path) -> Result<()> {
-        let (peers, addr) = (self.peers.clone(), lasting_addr(&self.dir, self.all.len() + 1, "raft")?);
-        self.spawn(binary, &["--join", &peers, "--advertise", &addr.to_string()])?;
+        let (peers, addr) = (self.peers.clone(), self.advertise(self.all.len() + 1)?);
+        self.spawn(binary, &["--join", &peers, "--advertise", &addr])?;
         self.until_ready().await
+    }
+
+    /// Returns where the others will reach a new server, and opens its ports on the relay.
+    fn advertise(&self, number: usize) -> Result<String> {
+        let raft_addr = lasting_addr(&self.dir, number, "raft")?;
+        let Some(relay) = &self.relay else { return Ok(raft_addr.to_string()) };
+        relay.open(lasting_addr(&self.dir, number, "node")?)?;
+        Ok(relay.open(raft_addr)?.to_string())
     }
 
     fn spawn(&mut self, binary: &Path, flags: &[&str]) -> Result<()> {
         let number = self.all.len() + 1;
         let addr = |role: &str| lasting_addr(&self.dir, number, role);
-        let (sql_addr, http_addr, node_addr) = (addr("sql")?, addr("http")?, addr("node")?);
+        let (sql_addr, http_addr) = (addr("sql")?, addr("http")?);
         let mut command = tied_command(binary);
         command.args(["server", "--trust", "--log", "error"]).args(&self.flags).args(flags);
         command.arg("--data-dir").arg(self.dir.join(format!("server{number}")));
-        for (flag, addr) in [("--sql-addr", sql_addr), ("--http-addr", http_addr), ("--node-addr", node_addr)] {
-            command.arg(flag).arg(addr.to_string());
+        for role in ["sql", "http", "raft", "node"] {
+            command.arg(format!("--{role}-addr")).arg(addr(role)?.to_string());
         }
         let process = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::null()))?;
         let url = format!("host={} port={} user=postgres dbname=postgres", sql_addr.ip(), sql_addr.port());

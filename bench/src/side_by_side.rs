@@ -73,7 +73,7 @@ pub fn print_summary(name: &str, rows: &[Vec<f64>]) {
     print_cells(&format!("**{name}: the worst**"), sides.map(|_| f64::NAN).chain(worst));
 }
 
-fn print_cells(name: &str, figures: impl Iterator<Item = f64>) {
+pub fn print_cells(name: &str, figures: impl Iterator<Item = f64>) {
     let cell = |figure: f64| if figure.is_finite() { format!("{figure:.2}") } else { "-".to_owned() };
     println!("{}", table_row(name, figures.map(cell)));
 }

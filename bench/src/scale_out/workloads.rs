@@ -1,227 +1,227 @@
-//! The seven workloads, on tables of 300 hosts that report ten metrics every ten seconds.
+//! The workloads, their tables and their clients. A table has the same number of series for each server of its cluster.
 
-use crate::lines;
-use crate::load::connect;
-use crate::servers::Server;
-use crate::workload::calendar;
+use super::rows::{METRICS, Rows, time};
+use crate::http::Connection;
+use crate::load::{connect, value};
+use crate::servers::{Server, Servers, VOTERS};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures::SinkExt;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use std::net::SocketAddr;
-use std::ops::Range;
 use std::pin::pin;
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, SystemTime};
+use tokio_postgres::Statement;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Statement};
 
-const HOSTS: usize = 300;
-const METRICS: usize = 10;
-/// The reports of each host in the table that is read: two hours.
-const STORED_STEPS: usize = 720;
-/// 2024-01-01 00:00 UTC.
-const START_S: usize = 1_704_067_200;
+const BATCH_ROWS: usize = 5000;
+/// Even three servers have more series than a batch has rows, so a batch is alike on every size.
+const WRITTEN_SERIES_PER_SERVER: usize = 2000;
+const READ_SERIES_PER_SERVER: usize = 100;
+/// A table that is read has two hours of each series.
+const READ_STEPS: usize = 720;
+const AGENT_TABLES: usize = 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Workload {
     Copy,
+    KeyedCopy,
     Lines,
-    InsertOne,
+    RemoteWrite,
+    ManyTables,
     InsertMany,
+    InsertOne,
     Point,
     Dashboard,
-    LargeResult,
 }
 
 impl Workload {
-    pub const ALL: [Workload; 7] =
-        [Self::Copy, Self::Lines, Self::InsertOne, Self::InsertMany, Self::Point, Self::Dashboard, Self::LargeResult];
+    pub const ALL: [Workload; 9] = [
+        Self::Copy,
+        Self::KeyedCopy,
+        Self::Lines,
+        Self::RemoteWrite,
+        Self::ManyTables,
+        Self::InsertMany,
+        Self::InsertOne,
+        Self::Point,
+        Self::Dashboard,
+    ];
 
     pub fn name(self) -> &'static str {
         match self {
-            Self::Copy => "COPY",
-            Self::Lines => "line protocol",
-            Self::InsertOne => "1-row INSERT",
+            Self::Copy => "batch by COPY",
+            Self::KeyedCopy => "batch by COPY with a key",
+            Self::Lines => "batch by line protocol",
+            Self::RemoteWrite => "batch by remote write",
+            Self::ManyTables => "batch for 20 tables",
             Self::InsertMany => "500-row INSERT",
+            Self::InsertOne => "1-row INSERT",
             Self::Point => "point query",
-            Self::Dashboard => "dashboard aggregate",
-            Self::LargeResult => "large result",
+            Self::Dashboard => "dashboard",
         }
     }
 
-    pub fn unit(self) -> &'static str {
-        match self {
-            Self::Copy | Self::Lines | Self::LargeResult => "row",
-            Self::InsertOne | Self::InsertMany | Self::Point | Self::Dashboard => "statement",
-        }
+    /// Cheap requests are sent more often, because their load would otherwise be too short to measure.
+    pub fn repetitions(self) -> usize {
+        if matches!(self, Self::InsertOne | Self::Point) { 10 } else { 1 }
     }
 
-    pub fn written_table(self) -> Option<&'static str> {
+    /// A dashboard reads all series, so its figures are given for as many rows as three servers have.
+    pub fn units_per_request(self, servers_count: usize) -> f64 {
+        if self == Self::Dashboard { servers_count as f64 / VOTERS as f64 } else { 1.0 }
+    }
+
+    fn is_query(self) -> bool {
+        matches!(self, Self::Point | Self::Dashboard)
+    }
+
+    fn tables(self) -> Vec<String> {
         match self {
-            Self::Copy => Some("copied"),
-            Self::Lines => Some("lines"),
-            Self::InsertOne => Some("single"),
-            Self::InsertMany => Some("batched"),
-            Self::Point | Self::Dashboard | Self::LargeResult => None,
+            Self::Lines => vec!["lines0".to_owned()],
+            Self::ManyTables => (0..AGENT_TABLES).map(|number| format!("lines{number}")).collect(),
+            Self::RemoteWrite => vec!["prometheus".to_owned()],
+            _ => vec!["readings".to_owned()],
         }
     }
 
     fn prepared(self) -> Option<&'static str> {
         match self {
-            Self::Copy | Self::Lines | Self::InsertMany => None,
-            Self::InsertOne => Some("INSERT INTO single VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)"),
-            Self::Point => Some("SELECT m0, m1 FROM stored WHERE time = $1 AND host = $2"),
+            Self::InsertOne => Some("INSERT INTO readings VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)"),
+            Self::Point => Some("SELECT m0, m1 FROM readings WHERE time = $1 AND host = $2"),
             Self::Dashboard => Some(
-                "SELECT time_bucket('1 minute', time) AS minute, avg(m0), max(m1) FROM stored \
+                "SELECT time_bucket('1 minute', time) AS minute, avg(m0), max(m1) FROM readings \
                  WHERE time >= $1 AND time < $2 GROUP BY minute ORDER BY minute",
             ),
-            Self::LargeResult => Some("SELECT * FROM stored WHERE time >= $1 AND time < $2"),
+            _ => None,
         }
     }
 }
 
-/// Creates all tables, and fills the one that is read.
-pub async fn create_tables(server: &Server) -> Result<()> {
-    let client = connect(&server.url).await?;
-    let columns = (0..METRICS).map(|metric| format!("m{metric} float8")).collect::<Vec<_>>().join(", ");
-    let compress = "timescaledb.compress, timescaledb.compress_segmentby";
-    for table in ["copied", "single", "batched", "stored"] {
-        let create = format!(
-            "CREATE TABLE {table} (time timestamptz NOT NULL, host text NOT NULL, {columns});
-             SELECT create_distributed_hypertable('{table}', 'time', 'host', replication_factor => 2);
-             ALTER TABLE {table} SET ({compress} = 'host')"
-        );
-        client.batch_execute(&create).await?;
-    }
-    send_lines(server.http_addr, 0..1).await?;
-    client.batch_execute(&format!("ALTER TABLE lines SET ({compress} = '_series')")).await?;
-    copy(&client, "stored", 0..STORED_STEPS).await?;
-    seal(&client, "stored").await
-}
-
-pub async fn seal(client: &Client, table: &str) -> Result<()> {
-    Ok(client.batch_execute(&format!("SELECT compress_chunk(c) FROM show_chunks('{table}') c")).await?)
-}
-
-/// A connection to one server, ready for one workload.
-pub struct Connection {
+/// The tables of one workload. A cluster has those of one workload at a time.
+pub struct Tables {
     workload: Workload,
-    client: Client,
-    statement: Option<Statement>,
-    http_addr: SocketAddr,
+    owner: tokio_postgres::Client,
+    servers_count: usize,
+    series_count: usize,
+    /// All clients together have sent so many rows, which makes it the number of the next row.
+    rows_count: AtomicUsize,
 }
 
-impl Connection {
-    pub async fn open(server: &Server, workload: Workload) -> Result<Connection> {
-        let client = connect(&server.url).await?;
-        let statement = match workload.prepared() {
-            Some(sql) => Some(client.prepare(sql).await?),
+impl Tables {
+    /// A table that is read gets its rows too. The tables of agents are left to their first request.
+    pub async fn create(servers: &Servers, workload: Workload) -> Result<Tables> {
+        let (owner, servers_count) = (connect(&servers.all[0].url).await?, servers.all.len());
+        let per_server = if workload.is_query() { READ_SERIES_PER_SERVER } else { WRITTEN_SERIES_PER_SERVER };
+        let series_count = servers_count * per_server;
+        let tables = Tables { workload, owner, servers_count, series_count, rows_count: AtomicUsize::new(0) };
+        if !matches!(workload, Workload::Lines | Workload::ManyTables | Workload::RemoteWrite) {
+            let columns = (0..METRICS).map(|metric| format!("m{metric} float8")).collect::<Vec<_>>().join(", ");
+            let key = if workload == Workload::KeyedCopy { ", PRIMARY KEY (host, time)" } else { "" };
+            let create = format!(
+                "CREATE TABLE readings (time timestamptz NOT NULL, host text NOT NULL, {columns}{key});
+                 SELECT create_distributed_hypertable('readings', 'time', 'host', replication_factor => 2);
+                 ALTER TABLE readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'host')"
+            );
+            tables.owner.batch_execute(&create).await?;
+        }
+        if workload.is_query() {
+            copy(&tables.owner, &tables.next_rows(READ_STEPS * series_count)).await?;
+            tables.owner.batch_execute("SELECT compress_chunk(c) FROM show_chunks('readings') c").await?;
+        }
+        Ok(tables)
+    }
+
+    pub async fn connect(&self, server: &Server, seed: u64) -> Result<Client<'_>> {
+        let (sql, http) = (connect(&server.url).await?, Connection::open(server.http_addr).await?);
+        let statement = match self.workload.prepared() {
+            Some(text) => Some(sql.prepare(text).await?),
             None => None,
         };
-        Ok(Connection { workload, client, statement, http_addr: server.http_addr })
+        Ok(Client { tables: self, sql, http, statement, rng: StdRng::seed_from_u64(seed) })
     }
 
-    /// Sends one statement or request, and returns its units of work. `next_step` is shared by all writers.
-    pub async fn request(&self, next_step: &AtomicUsize, rng: &mut StdRng) -> Result<usize> {
-        let steps = |count: usize| {
-            let first = next_step.fetch_add(count, Ordering::Relaxed);
-            first..first + count
-        };
-        let (step, host) = (rng.random_range(0..STORED_STEPS), format!("host_{}", rng.random_range(0..HOSTS)));
-        match self.workload {
-            Workload::Copy => return copy(&self.client, "copied", steps(30)).await,
-            Workload::Lines => return send_lines(self.http_addr, steps(16)).await,
+    /// Drops the tables, so that sealing their rows is not charged to the next workload.
+    ///
+    /// # Errors
+    /// When they have other rows than were sent, or a server has no part of one.
+    pub async fn check_and_drop(&self) -> Result<()> {
+        let (mut stored, sent) = (0_usize, self.rows_count.load(Ordering::Relaxed));
+        for table in self.workload.tables() {
+            let holders = format!(
+                "SELECT count(DISTINCT node_name) FROM seriatim_information.replicas WHERE table_name = '{table}'"
+            );
+            let holders: usize = value(&self.owner, &holders).await?.parse()?;
+            ensure!(holders == self.servers_count, "only {holders} servers have rows of {table}");
+            stored += value(&self.owner, &format!("SELECT count(*) FROM {table}")).await?.parse::<usize>()?;
+            self.owner.batch_execute(&format!("DROP TABLE {table}")).await?;
+        }
+        ensure!(stored == sent, "the tables have {stored} rows instead of {sent}");
+        Ok(())
+    }
+
+    fn next_rows(&self, count: usize) -> Rows {
+        let first = self.rows_count.fetch_add(count, Ordering::Relaxed);
+        Rows { numbers: first..first + count, series_count: self.series_count }
+    }
+}
+
+/// The connections of one client to one server.
+pub struct Client<'a> {
+    tables: &'a Tables,
+    sql: tokio_postgres::Client,
+    http: Connection,
+    statement: Option<Statement>,
+    rng: StdRng,
+}
+
+impl Client<'_> {
+    /// Sends one request of the workload, and waits for its answer.
+    pub async fn request(&mut self) -> Result<()> {
+        let tables = self.tables;
+        match tables.workload {
+            Workload::Copy | Workload::KeyedCopy => copy(&self.sql, &tables.next_rows(BATCH_ROWS)).await,
+            Workload::Lines => self.http.write_lines(tables.next_rows(BATCH_ROWS).lines(1)).await,
+            Workload::RemoteWrite => self.http.remote_write(tables.next_rows(BATCH_ROWS).samples()).await,
+            Workload::ManyTables => self.http.write_lines(tables.next_rows(200).lines(AGENT_TABLES)).await,
+            Workload::InsertMany => {
+                let insert = format!("INSERT INTO readings VALUES {}", tables.next_rows(500).values());
+                Ok(self.sql.batch_execute(&insert).await?)
+            }
             Workload::InsertOne => {
-                let (time, metrics) = (time(step), [(); METRICS].map(|()| f64::from(rng.random_range(0..100_u32))));
+                let rows = tables.next_rows(1);
+                let (step, series) = rows.step_and_series(rows.numbers.start);
+                let (time, host) = (time(step), format!("host_{series}"));
+                let metrics = [(); METRICS].map(|()| f64::from(self.rng.random_range(0..100_u32)));
                 let mut values: Vec<&(dyn ToSql + Sync)> = vec![&time, &host];
                 values.extend(metrics.iter().map(|metric| metric as &(dyn ToSql + Sync)));
-                self.execute(&values, 1).await?;
+                self.execute(&values, 1).await
             }
-            Workload::InsertMany => {
-                let row = |time: &str, host, report: &Report| format!(",('{time}','host_{host}',{})", report.list);
-                let rows = rows(steps(2), 250, time_text, row);
-                self.client.batch_execute(&format!("INSERT INTO batched VALUES {}", &rows[1..])).await?;
+            Workload::Point => {
+                let step = self.rng.random_range(0..READ_STEPS);
+                let host = format!("host_{}", self.rng.random_range(0..tables.series_count));
+                self.execute(&[&time(step), &host], 1).await
             }
-            Workload::Point => self.execute(&[&time(step), &host], 1).await?,
             Workload::Dashboard => {
-                let first = step % 60 * 6;
-                self.execute(&[&time(first), &time(first + 360)], 60).await?;
-            }
-            Workload::LargeResult => {
-                let first = step % (STORED_STEPS - 90);
-                self.execute(&[&time(first), &time(first + 90)], 90 * HOSTS).await?;
-                return Ok(90 * HOSTS);
+                let first = 6 * self.rng.random_range(0..60_usize);
+                self.execute(&[&time(first), &time(first + 360)], 60).await
             }
         }
-        Ok(1)
     }
 
-    async fn execute(&self, values: &[&(dyn ToSql + Sync)], expected: usize) -> Result<()> {
-        let rows = self.client.execute(self.statement.as_ref().expect("the workload prepares one"), values).await?;
-        ensure!(rows == expected as u64, "{}: {rows} rows instead of {expected}", self.workload.name());
+    async fn execute(&self, values: &[&(dyn ToSql + Sync)], expected: u64) -> Result<()> {
+        let rows = self.sql.execute(self.statement.as_ref().expect("the workload prepares one"), values).await?;
+        ensure!(rows == expected, "the server counts {rows} rows instead of {expected}");
         Ok(())
     }
 }
 
-async fn copy(client: &Client, table: &str, steps: Range<usize>) -> Result<usize> {
-    let text = rows(steps, HOSTS, time_text, |time, host, report| format!("{time}\thost_{host}\t{}\n", report.tabs));
-    let mut sink = pin!(client.copy_in(&format!("COPY {table} FROM STDIN")).await?);
+async fn copy(client: &tokio_postgres::Client, rows: &Rows) -> Result<()> {
+    let text = rows.copy_text();
+    let mut sink = pin!(client.copy_in::<_, Bytes>("COPY readings FROM STDIN").await?);
     for part in text.as_bytes().chunks(128 << 10) {
         sink.send(Bytes::copy_from_slice(part)).await?;
     }
-    Ok(sink.finish().await? as usize)
-}
-
-async fn send_lines(addr: SocketAddr, steps: Range<usize>) -> Result<usize> {
-    let line = |time: &str, host, report: &Report| format!("lines,host=host_{host} {} {time}\n", report.fields);
-    let body = rows(steps.clone(), HOSTS, |step| seconds(step).to_string(), line);
-    lines::send(addr, std::iter::once(&body)).await?;
-    Ok(steps.len() * HOSTS)
-}
-
-/// The metrics of one row, in each format.
-struct Report {
-    tabs: String,
-    list: String,
-    fields: String,
-}
-
-/// Made once, so that the clients leave the processors to the servers.
-static REPORTS: LazyLock<Vec<Report>> = LazyLock::new(|| {
-    let mut rng = StdRng::seed_from_u64(1);
-    let report = |_| {
-        let values = [(); METRICS].map(|()| rng.random_range(0..100_u32).to_string());
-        let fields = values.iter().enumerate().map(|(metric, value)| format!("m{metric}={value}")).collect::<Vec<_>>();
-        Report { tabs: values.join("\t"), list: values.join(","), fields: fields.join(",") }
-    };
-    (0..997).map(report).collect()
-});
-
-fn rows(
-    steps: Range<usize>,
-    hosts: usize,
-    time: fn(usize) -> String,
-    row: impl Fn(&str, usize, &Report) -> String,
-) -> String {
-    let mut text = String::new();
-    for step in steps {
-        let time = time(step);
-        text.extend((0..hosts).map(|host| row(&time, host, &REPORTS[(step * 31 + host * 7) % REPORTS.len()])));
-    }
-    text
-}
-
-fn seconds(step: usize) -> u64 {
-    (START_S + step * 10) as u64
-}
-
-fn time(step: usize) -> SystemTime {
-    SystemTime::UNIX_EPOCH + Duration::from_secs(seconds(step))
-}
-
-fn time_text(step: usize) -> String {
-    calendar::time_text(seconds(step) as i64)
+    sink.finish().await?;
+    Ok(())
 }
