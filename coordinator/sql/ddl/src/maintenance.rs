@@ -46,7 +46,7 @@ pub async fn tables(session: &mut dyn Context, statement: &MaintenanceStmt) -> R
     let (own, others): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|table| catalog.acts_as(session.current_user(), &table.owner));
     for table in others.into_iter().filter(|_| statement.is_full) {
-        let text = format!("permission denied to vacuum \"{}\", skipping it", table.name);
+        let text = format!("permission denied to vacuum \"{}\", skipping it", catalog.shown_name(table));
         session.notice(Notice::warning(SqlState::WARNING, text));
     }
     Ok(own.into_iter().map(|table| table.id).collect())
@@ -81,7 +81,7 @@ pub async fn vacuum_full(session: &mut dyn Context, tables: &[TableId]) -> Resul
     }
     for Deletions { table, holders, .. } in left {
         let Some(table) = catalog.table_by_id(table) else { continue };
-        let text = format!("some deleted data of \"{}\" is still stored", table.name);
+        let text = format!("some deleted data of \"{}\" is still stored", catalog.shown_name(table));
         let detail = match holders.is_empty() {
             true => "It is in use by a transaction that is ending, or a disk has no room to rewrite it.".to_owned(),
             false => format!("It is held by {}.", Vec::from_iter(holders).join(" and by ")),
