@@ -1,6 +1,6 @@
 //! The messages and fsyncs of the usual statements, on three servers with two replicas, through one that does not lead.
 
-use crate::cluster::{Machines, Polling, RECOVERY_SECONDS};
+use crate::cluster::{Machines, Polling};
 use generators::connection::Connection;
 use std::time::Instant;
 
@@ -73,7 +73,7 @@ async fn a_server_without_a_vote_syncs_only_its_own_vote() {
     session.run("CREATE TABLE t (sensor int, time timestamptz NOT NULL)").await;
     session.run("SELECT create_hypertable('t', 'time', replication_factor => 2, data_nodes => '{dn1,dn4}')").await;
     // A voter that lags makes the node sync after all, so one commit without that is enough.
-    let mut polling = Polling::for_seconds(RECOVERY_SECONDS);
+    let mut polling = Polling::for_seconds(60);
     loop {
         let before = machines.metric(3, "log_syncs_total");
         session.run("INSERT INTO t VALUES (1, '2024-01-01')").await;

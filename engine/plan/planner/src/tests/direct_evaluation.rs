@@ -5,7 +5,7 @@ use datafusion::logical_expr::ColumnarValue;
 use definitions::Settings;
 use functions::scalar_value::parse_scalar;
 use lowering::Surroundings;
-use lowering::routine::{Computation, Expression, Frame};
+use lowering::routine::{Computation, Expression, Frame, null};
 use proto::Result;
 use std::sync::Arc;
 use types::PgType;

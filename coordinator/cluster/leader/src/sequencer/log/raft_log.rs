@@ -126,7 +126,7 @@ impl DecisionLog for RaftLog {
         // A recovery gives up the nodes of all other voters, and keeps those of servers without a vote.
         let survivors = match configuration.voters.contains(&server) {
             true => vec![server],
-            false => configuration.voters.iter().copied().collect(),
+            false => configuration.voters.clone(),
         };
         Some(Box::pin(self.leadership.stored_by(survivors)?))
     }
