@@ -13,7 +13,7 @@ async fn a_node_gets_its_first_block_while_another_has_not_answered() {
     world.dn1.wait_at(&gate);
     let open_gate = async {
         while world.dn2.blocks_count() == 0 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            tokio::task::yield_now().await;
         }
         gate.add_permits(1);
     };
