@@ -150,6 +150,8 @@ shortcuts! {
     ConstantInserts = "constant_inserts" gains 4.5,
     /// Pipelined runs of one `INSERT`, or of one `UPDATE` or `DELETE` by key, are written together.
     PipelinedInserts = "pipelined_inserts" gains 7.3,
+    /// Concurrent small writes of one server commit as one transaction.
+    GroupedWrites = "grouped_writes" gains 2.0,
     /// An `INSERT` of one row computes its expressions without a query.
     SingleRowInserts = "single_row_inserts" gains 4.4,
     /// An `UPDATE`, `DELETE` or upsert of one row by a unique key runs on the row's node, without a query.

@@ -8,7 +8,7 @@ use crate::CommitSeq;
 use bytes::Bytes;
 
 /// Which value a column gets when a new row replaces a stored one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ColumnRule {
     New = 0,
     NewUnlessNull = 1,

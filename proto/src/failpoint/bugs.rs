@@ -102,6 +102,8 @@ bugs! {
     }
     /// `tests/simulation` finds these. Each must name a workload and a scenario.
     CLUSTER {
+        WithdrawnMemberCommits (Appends, Delays),
+        MembersAnsweredBeforeCommit (Appends, Delays),
         /// A participant whose vote was lost is taken for a yes.
         CommitWithoutVote (Appends, Nodes),
         /// The client is answered when the record is appended, not when it is durable.

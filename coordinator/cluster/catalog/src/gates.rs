@@ -34,6 +34,8 @@ pub enum Gate {
     StoppedWorkers,
     /// A revert is told from other changes of its table.
     RevertMarks,
+    /// Concurrent writes commit as a group, and a commit names its chunks by their ids.
+    Groups,
 }
 
 impl Gate {
@@ -50,7 +52,8 @@ impl Gate {
             | Gate::BoundBodies
             | Gate::ExtensionOwners
             | Gate::StoppedWorkers
-            | Gate::RevertMarks => 26,
+            | Gate::RevertMarks
+            | Gate::Groups => 26,
         }
     }
 }

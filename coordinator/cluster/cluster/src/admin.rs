@@ -4,9 +4,10 @@
 
 use crate::slots::SlotRequest;
 use catalog::ChunkKey;
-use proto::{CommitSeq, Digest, NodeName, ReplicaId, Result};
+use proto::{CommitSeq, Digest, Lsn, NodeName, ReplicaId, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +37,7 @@ pub enum AdminRequest {
     HeldPeriod { name: String, after: CommitSeq, until: CommitSeq },
     Period { after: CommitSeq, until: CommitSeq },
     Positions,
+    GroupSizes(RangeInclusive<Lsn>),
     Slot(SlotRequest),
     Tier,
     ClaimTier,
@@ -104,6 +106,24 @@ pub struct Deletions {
     pub oldest_us: Option<i64>,
     /// What keeps a purge from removing them, as people read it.
     pub holders: BTreeSet<String>,
+}
+
+/// Which of some commits were groups.
+#[derive(Default, Serialize, Deserialize)]
+pub struct GroupSizes {
+    /// Ascending by position, each with the number of its members.
+    pub counts: Vec<(Lsn, u32)>,
+    pub unknown_until: Option<Lsn>,
+}
+
+impl GroupSizes {
+    /// The number of clients' transactions in the commit, unless the leader has forgotten it.
+    pub fn of(&self, position: Lsn) -> Option<u32> {
+        match self.counts.binary_search_by_key(&position, |(group, _)| *group) {
+            Ok(at) => Some(self.counts[at].1),
+            Err(_) => (Some(position) > self.unknown_until).then_some(1),
+        }
+    }
 }
 
 /// What one transaction sends with NOTIFY.

@@ -3,20 +3,33 @@
 use crate::Cluster;
 use catalog::{ChunkKey, Gate, NodeDef, Period};
 use cluster::admin::{
-    AdminRequest, Backlog, Deletions, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified,
+    AdminRequest, Backlog, Deletions, GroupSizes, ListedReplica, Mail, NewNode, Notifications, ReplicaGoal, Verified,
 };
 use cluster::errors::wrong_answer;
 use cluster::leader::{Answer, Request};
 use cluster::status::ClusterStatus;
 use proto::tier::Tier;
-use proto::{CommitSeq, Error, ReplicaId, Result, SqlState, TableId, boxed};
+use proto::{CommitSeq, Error, Lsn, ReplicaId, Result, SqlState, TableId, boxed};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use types::{TimeZone, ZoneFiles};
 
 impl Cluster {
+    /// Which of the commits at these positions were groups.
+    ///
+    /// # Errors
+    /// The lease has ended.
+    #[boxed]
+    pub async fn group_sizes(&self, within: RangeInclusive<Lsn>) -> Result<GroupSizes> {
+        match self.catalog().allows(Gate::Groups) {
+            true => self.admin(AdminRequest::GroupSizes(within)).await,
+            false => Ok(GroupSizes::default()),
+        }
+    }
+
     pub(crate) async fn admin<T: DeserializeOwned>(&self, request: AdminRequest) -> Result<T> {
         let Answer::Admin(answer) = self.leader.call(Request::Admin(Box::new(request))).await? else {
             return Err(wrong_answer());

@@ -3,6 +3,7 @@
 use crate::Locks;
 use crate::ingest::{ComputedKeys, Router, without_key_blanks};
 use crate::key_cache::KnownKeys;
+use crate::transaction::LoadQueues;
 use arrow::array::RecordBatch;
 use catalog::{BackupPolicy, CatalogState, Job};
 use cluster::errors::{lease_ended, wrong_answer};
@@ -33,6 +34,7 @@ pub struct Cluster {
     pub(crate) leader: Arc<dyn Leader>,
     pub(crate) locks: Arc<Locks>,
     pub(crate) key_cache: RwLock<KnownKeys>,
+    pub(crate) loads: LoadQueues,
     pub(crate) succession: OnceLock<Arc<Succession>>,
     computed_keys: OnceLock<Box<dyn ComputedKeys>>,
     pub(crate) backups: OnceLock<Arc<dyn BackupDestination>>,
@@ -63,6 +65,7 @@ impl Cluster {
             mirror,
             leader,
             key_cache: RwLock::default(),
+            loads: LoadQueues::default(),
             succession: OnceLock::new(),
             computed_keys: OnceLock::new(),
             backups: OnceLock::new(),

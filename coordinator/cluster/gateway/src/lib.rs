@@ -7,7 +7,8 @@
 //! 3. `locks/` reaches the leader's lock table, and the `key_cache` saves the queries of foreign keys.
 //! 4. At the commit, [`voting`] decides without I/O whom to ask, and when the leader takes over.
 //!
-//! `admin` has the requests of operators. `backup/` gives one snapshot away, and takes the catalog of another cluster.
+//! [`groups`] lets concurrent writes share one transaction. `admin` has the requests of operators.
+//! `backup/` gives one snapshot away, and takes the catalog of another cluster.
 //! `slots/` follows the commits for a client of logical replication.
 //!
 //! Invariants
@@ -17,6 +18,7 @@
 
 mod admin;
 mod backup;
+pub mod groups;
 mod handle;
 pub mod ingest;
 mod key_cache;

@@ -44,7 +44,7 @@ function reach(seconds) {
 /** @type {(table: string, kindCount?: number) => Promise<void>} Lists so many commits of each kind. */
 async function list(table, kindCount = FIRST_COUNT) {
   // Inserts, updates and deletes are counted apart, and so are the largest commits, or steady traffic would hide a mistake within seconds.
-  const query = `SELECT lsn AS "Action", time AS "Time", added AS "Added", removed AS "Removed", lsn AS "Commit", total
+  const query = `SELECT lsn AS "Action", time AS "Time", added AS "Added", removed AS "Removed", lsn AS "Commit", statements AS "Statements", total
     FROM (SELECT *, pg_catalog.count(*) OVER () AS total,
         pg_catalog.row_number() OVER (PARTITION BY removed > 0, removed > added ORDER BY lsn DESC) AS by_age,
         pg_catalog.row_number() OVER (ORDER BY added + removed DESC, lsn DESC) AS by_size
@@ -73,7 +73,8 @@ async function list(table, kindCount = FIRST_COUNT) {
 async function revert(table, commit) {
   const [lsn, time, added, removed] = commit.map(String);
   const question = `Revert the commit of ${withoutFraction(inChosenZone(time))} in ${table}?`;
-  if (!confirm(`${question}\nThis removes ${rows(added)} and puts back ${rows(removed)}. What it changed in tables that are linked by foreign keys is reverted too.`)) return;
+  const statements = commit[5] === null ? "It may have the statements of several clients.\n" : Number(commit[5]) > 1 ? `It has the statements of ${count(Number(commit[5]))} clients.\n` : "";
+  if (!confirm(`${question}\n${statements}This removes ${rows(added)} and puts back ${rows(removed)}. What it changed in tables that are linked by foreign keys is reverted too.`)) return;
   for (const action of byId("commit-list").querySelectorAll("button")) action.disabled = true;
   say("Reverting…");
   await ask(`CALL seriatim.revert(${literal(table)}, ${literal(lsn)})`, { parameters: { own: "yes", ...once() } }).then(

@@ -119,6 +119,19 @@ impl Watch {
         }
     }
 
+    /// Calls [`SqlSession::commit_load`]. What would end another statement withdraws the load, unless its commit has begun.
+    pub(super) async fn guard_load(&mut self, sql_session: &mut dyn SqlSession) -> Result<bool> {
+        let withdrawn = CancellationToken::new();
+        let mut joined = sql_session.commit_load(&withdrawn);
+        match self.guard(async { Ok((&mut joined).await) }).await {
+            Ok(joined) => joined,
+            Err(interrupt) => {
+                withdrawn.cancel();
+                joined.await?.then_some(true).ok_or(interrupt)
+            }
+        }
+    }
+
     /// From now on somebody else is waited for.
     pub(super) fn for_reader(&mut self, gone: CancellationToken) {
         self.gone = gone;

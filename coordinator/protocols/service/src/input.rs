@@ -249,6 +249,26 @@ impl SqlSession for Checked {
         self.0.announce_script();
     }
 
+    fn has_company(&mut self, prepared: &Prepared) -> bool {
+        self.0.has_company(prepared)
+    }
+
+    fn execute_in_group<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+        withdrawn: &'a CancellationToken,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        match check_parameters(params) {
+            Ok(()) => self.0.execute_in_group(prepared, params, withdrawn),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    fn commit_load<'a>(&'a mut self, withdrawn: &'a CancellationToken) -> BoxFuture<'a, Result<bool>> {
+        self.0.commit_load(withdrawn)
+    }
+
     fn announce_sync(&mut self) {
         self.0.announce_sync();
     }

@@ -179,8 +179,8 @@ pub trait SqlSession: Send {
     /// `params` has one value per `prepared.params`, of that type.
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>>;
 
-    /// Ends a COPY whose sink has finished: runs its AFTER triggers, and checks its constraints other than foreign keys. It may be dropped
-    /// like `execute`.
+    /// Ends a COPY whose sink has finished: stages the rows that it has held back, runs its AFTER triggers, and checks its constraints
+    /// other than foreign keys. It may be dropped like `execute`.
     ///
     /// # Errors
     /// Of those.
@@ -256,6 +256,31 @@ pub trait SqlSession: Send {
     /// # Errors
     /// The commit's; the transaction is then over, and the `fail` that follows finds none.
     fn sync(&mut self) -> BoxFuture<'_, Result<()>>;
+
+    /// The statement comes next, and is alone in its transaction. Returns whether `execute_in_group` should be tried first.
+    fn has_company(&mut self, _prepared: &Prepared) -> bool {
+        false
+    }
+
+    /// Runs the statement with those of other sessions, and commits it. `None`: it has had no effect, and is to be executed, unless
+    /// the caller has fired `withdrawn`. That ends the call, unless the commit has begun. The future must not be dropped.
+    ///
+    /// # Errors
+    /// `08007`: the outcome is unknown.
+    fn execute_in_group<'a>(
+        &'a mut self,
+        _prepared: &'a Prepared,
+        _params: &'a [ScalarValue],
+        _withdrawn: &'a CancellationToken,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// As `execute_in_group`, for a COPY or points that are alone in their transaction, in the place of `end_copy`. `false`: that
+    /// is to follow.
+    fn commit_load<'a>(&'a mut self, _withdrawn: &'a CancellationToken) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async { Ok(false) })
+    }
 
     /// The statement that is executed next is followed by `sync_alone`, if it is done without rows. Its changes may then
     /// travel with their commit.

@@ -89,6 +89,14 @@ impl PartialEq for Variables {
     }
 }
 
+impl Eq for Variables {}
+
+impl std::hash::Hash for Variables {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        (&self.0.values, &self.0.base).hash(state);
+    }
+}
+
 /// The name under which a value is kept.
 fn key(name: &str) -> String {
     definition(name).map_or_else(|| name.to_ascii_lowercase(), |definition| definition.name.to_owned())

@@ -1,4 +1,5 @@
 //! Which statements can run as a batch. If a batch succeeds, its statements must have the same effects as one after the other.
+//! A group is a batch whose statements come from several sessions.
 
 use crate::event::{Event, Writing};
 use catalog::Part;
@@ -18,6 +19,64 @@ pub enum Batching {
     Rows,
     /// Parameters meet stored rows, so the table is joined with a relation that has them.
     Joined,
+}
+
+/// What a session hands over if another one is to run its statement in a group. That one has the same role and settings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Handover {
+    Parameters,
+    /// The rows of an INSERT draw numbers from a sequence, which `currval` must give to the statement's own session.
+    Rows,
+}
+
+impl Handover {
+    /// For a statement that can run as a batch. `None` if it, or a rule of its table, asks about its session or its transaction.
+    /// An INSERT of constants has no `write`.
+    pub(crate) fn of(table: &TableDef, write: Option<&Write>) -> Option<Handover> {
+        let mut handover = Handover::Parameters;
+        let mut runs_anywhere = |expr: &Expr| {
+            calls_only(expr, &mut |call| {
+                if call.function.name == "nextval" {
+                    handover = Handover::Rows;
+                }
+                call.function.place == Place::Anywhere
+            })
+        };
+        let own = write.map(expressions_of).unwrap_or_default();
+        let holds = own.into_iter().all(&mut runs_anywhere)
+            && catalog::expressions(table)
+                .into_iter()
+                .all(|(part, stored)| !is_row_rule(part) || stored.expr().is_ok_and(&mut runs_anywhere));
+        holds.then_some(handover)
+    }
+}
+
+/// All that a statement computes, if it can run as a batch.
+fn expressions_of(write: &Write) -> Vec<&Expr> {
+    let mut all = write.returning.iter().flat_map(|returning| returning.query.expressions()).collect::<Vec<_>>();
+    let (set, condition) = match &write.action {
+        Action::Insert(insert) => {
+            all.extend(insert.rows.expressions());
+            let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
+            (update.map(|update| &update.set), update.and_then(|update| update.condition.as_ref()))
+        }
+        Action::Change(change) => (change.set.as_ref(), change.filter.as_ref()),
+        Action::Merge(_) => (None, None),
+    };
+    all.extend(set.into_iter().flatten().map(|(_, value)| value).chain(condition));
+    all
+}
+
+/// Whether a load may hand its rows to another transaction once they have passed its `Writer`. Nothing else must happen for them.
+pub fn loads_apart(table: &TableDef) -> bool {
+    !crate::plan::defines_calls(table)
+        && table.demands().all(|demand| match demand {
+            Demand::Constraint(Key(_) | Check(_)) | Demand::GeneratedColumn(_) | Demand::Domain(_) => true,
+            other => matches!(other, Demand::ReferencedBy(_) | Demand::Partitioning(_) | Demand::Policies(_)),
+        })
+        && catalog::expressions(table).into_iter().all(|(_, stored)| {
+            stored.expr().is_ok_and(|expr| calls_only(expr, &mut |call| call.function.place == Place::Anywhere))
+        })
 }
 
 impl Batching {
@@ -100,9 +159,13 @@ fn treats_rows_apart(table: &TableDef, event: &Event) -> bool {
         _ => false,
     });
     is_handled
-        && catalog::expressions(table).into_iter().all(|(part, stored)| {
-            !matches!(part, Part::Check(_) | Part::Generated(_) | Part::Policy(_)) || stored.expr().is_ok_and(is_pure)
-        })
+        && catalog::expressions(table)
+            .into_iter()
+            .all(|(part, stored)| !is_row_rule(part) || stored.expr().is_ok_and(is_pure))
+}
+
+fn is_row_rule(part: Part) -> bool {
+    matches!(part, Part::Check(_) | Part::Generated(_) | Part::Policy(_))
 }
 
 /// Whether it is VALUES, which may be computed a column at a time, and before the rows of earlier statements are written.

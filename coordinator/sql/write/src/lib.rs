@@ -42,7 +42,7 @@ mod writer;
 pub use assign::{RowCoercion, fitted, target_columns};
 pub use basis::{Basis, bound};
 pub use batch::{Executions, JoinedPlans, ProposedRows, run_batch};
-pub use batching::Batching;
+pub use batching::{Batching, Handover, loads_apart};
 pub use constraints::{
     check_deferred, check_staged, enforce_constraints, foreign_keys::check_pending, run_deferred_checks,
     timing::set_constraints, validate,

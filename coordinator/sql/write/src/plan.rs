@@ -2,7 +2,7 @@
 
 use crate::assign::RowCoercion;
 use crate::basis::{Basis, bound};
-use crate::batching::Batching;
+use crate::batching::{Batching, Handover};
 use crate::context::{ComputedRows, QueryPlan, Session};
 use crate::event::Writing;
 use crate::returning::{Returned, Returning};
@@ -35,6 +35,8 @@ pub struct WritePlan {
     pub action: Action,
     /// `None` if its executions must run one by one.
     pub batching: Option<Batching>,
+    /// `None` if they must run in their own sessions.
+    pub handover: Option<Handover>,
     /// The only rows that it may change.
     row_key: Option<RowKey>,
     returning: Option<Returning>,
@@ -85,11 +87,13 @@ pub async fn prepare(
     if let Some((target, constants)) = constants {
         session.check_writable("INSERT")?;
         target.check_rights(session).await?;
+        let batching = Batching::of_constants(&target.table);
         return Ok(WritePlan {
             has_several_rows: plain.is_some_and(|insert| rows_count(insert) > 1),
             params: constants.params().to_vec(),
             calls_session: defines_calls(&target.table),
-            batching: Batching::of_constants(&target.table),
+            batching,
+            handover: batching.and_then(|_| Handover::of(&target.table, None)),
             action: Action::Insert(InsertPlan::of_constants(target, constants)),
             row_key: None,
             returning: None,
@@ -126,9 +130,11 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
         }
         tree::Action::Change(_) | tree::Action::Merge(_) => None,
     };
+    let batching = Batching::of(&table, &bound.write);
     let plan = WritePlan {
         row_key,
-        batching: Batching::of(&table, &bound.write),
+        batching,
+        handover: batching.and_then(|_| Handover::of(&table, Some(&bound.write))),
         calls_session,
         returning: Returning::prepare(session, bound, &table, is_for_client).await?,
         action,
@@ -143,7 +149,7 @@ pub async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: b
 }
 
 /// Whether a definition of the table may call a routine.
-fn defines_calls(table: &TableDef) -> bool {
+pub(crate) fn defines_calls(table: &TableDef) -> bool {
     catalog::expressions(table).iter().any(|(_, stored)| stored.expr().is_ok_and(tree::Expr::needs_inlining))
         || table.columns.iter().any(definitions::ColumnDef::has_domain_checks)
 }

@@ -60,7 +60,7 @@ const COLUMNS: &str = r#"SELECT a.attname AS "Column", pg_catalog.format_type(a.
 /// Commits that only add rows are counted apart, or steady ingest would hide a `DELETE` within seconds.
 pub fn commits(table: &str) -> String {
     format!(
-        "SELECT lsn, time, added, removed
+        "SELECT lsn, time, added, removed, statements
          FROM (SELECT *, pg_catalog.row_number() OVER (PARTITION BY removed > 0 ORDER BY lsn DESC) AS n FROM seriatim.commits({})) c
          WHERE n <= 20 ORDER BY lsn DESC",
         literal(table)

@@ -6,9 +6,9 @@ use crate::cells::Written;
 use crate::errors::replicas_changed;
 use crate::locks::Wanted;
 use catalog::{CatalogChange, CatalogState, ChunkKey, ReplicaChange};
-use definitions::{ChunkDef, KeyDef, Replica};
+use definitions::{ChunkDef, KeyDef, Replica, ReplicaState};
 use proto::failpoint::Bug;
-use proto::{ChunkId, ChunkWrite, CommitSeq, Error, NodeName, Result, SubTxn, TableId};
+use proto::{ChunkId, ChunkWrite, CommitSeq, Error, NodeName, ReplicaId, Result, SlotSet, SubTxn, TableId, TimeRange};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,9 +42,53 @@ pub struct CommitRequest {
     pub is_client_write: bool,
     /// They are sent when the commit is visible.
     pub notifications: Option<Notifications>,
-    /// It travels in `Request::LockAndCommit`, because release 0.4.0 does not know this field.
+    /// This field and the next travel beside the request, because release 0.5.0 does not know them.
     #[serde(skip)]
     pub lock: Option<DeferredLock>,
+    /// The writes that it commits, if it is a group. Otherwise 0.
+    #[serde(skip)]
+    pub members_count: u32,
+}
+
+/// A [`CommitRequest`] on the wire. Of the chunks that were written to, it has only what the leader compares with its catalog.
+#[derive(Serialize, Deserialize)]
+pub struct CommitById {
+    request: Box<CommitRequest>,
+    touched: Vec<HeldChunk>,
+    lock: Option<DeferredLock>,
+    members_count: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+struct HeldChunk {
+    id: ChunkId,
+    table: TableId,
+    time: TimeRange,
+    holders: Vec<(NodeName, ReplicaId, ReplicaState)>,
+}
+
+impl From<Box<CommitRequest>> for CommitById {
+    fn from(mut request: Box<CommitRequest>) -> CommitById {
+        let held = |chunk: &Arc<ChunkDef>| {
+            let holders = chunk.replicas.iter().map(|replica| (replica.node.clone(), replica.id, replica.state));
+            HeldChunk { id: chunk.id, table: chunk.table, time: chunk.time, holders: holders.collect() }
+        };
+        let touched = std::mem::take(&mut request.holders.touched).values().map(held).collect();
+        CommitById { touched, lock: request.lock.take(), members_count: request.members_count, request }
+    }
+}
+
+impl From<CommitById> for Box<CommitRequest> {
+    fn from(CommitById { mut request, touched, lock, members_count }: CommitById) -> Box<CommitRequest> {
+        let chunk = |HeldChunk { id, table, time, holders }| {
+            let replicas = holders.into_iter().map(|(node, id, state)| Replica { node, id, state, instead_of: None });
+            let (replicas, slots) = (replicas.collect(), SlotSet::ALL);
+            (id, Arc::new(ChunkDef { id, table, time, slots, replicas, created_us: 0, compressed: false, tier: None }))
+        };
+        request.holders.touched = Arc::new(touched.into_iter().map(chunk).collect());
+        (request.lock, request.members_count) = (lock, members_count);
+        request
+    }
 }
 
 /// The lock of a statement that has not asked the leader for anything before its commit.
@@ -105,6 +149,7 @@ pub type Touched = BTreeMap<ChunkId, Arc<ChunkDef>>;
 /// Which replicas have all writes of a transaction.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Holders {
+    /// The leader may rely only on the fields that [`CommitById`] keeps.
     #[serde(with = "proto::json")]
     pub touched: Arc<Touched>,
     /// Those of `touched` that it adds to the catalog, with all their replicas.

@@ -8,7 +8,7 @@ mod requests;
 mod update;
 
 pub use commit_request::{
-    CommitRequest, DeferredLock, Holders, Protocol, Stage, Touched, Verdict, check_held, outdated_holders,
+    CommitById, CommitRequest, DeferredLock, Holders, Protocol, Stage, Touched, Verdict, check_held, outdated_holders,
 };
 pub use requests::{Answer, Exporter, IdKind, Notice, Request, SharedSnapshot, Sites};
 pub use update::{CatalogUpdate, NodeState, Update, Welcome};

@@ -1,6 +1,6 @@
 //! What a gateway asks of the leader, and the answers. Transactions of the lease are named by their numbers.
 
-use super::commit_request::{CommitRequest, DeferredLock, Verdict};
+use super::commit_request::{CommitById, CommitRequest, DeferredLock, Verdict};
 use crate::ReadSet;
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::locks::{KeyRange, Owner, Wanted};
@@ -141,6 +141,8 @@ pub enum Request {
     },
     /// As `Commit`, which fails with `40001` unless the lock is free and the catalog is the same.
     LockAndCommit(DeferredLock, Box<CommitRequest>),
+    /// It replaces those two on the wire once `Gate::Groups` is open.
+    CommitById(CommitById),
 }
 
 impl Request {

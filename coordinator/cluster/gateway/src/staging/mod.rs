@@ -36,7 +36,7 @@ use tokio::task::{JoinError, JoinHandle};
 
 /// One being written by the node, one on the wire.
 const BLOCKS_IN_FLIGHT: usize = 2;
-/// A block that is larger is sent at once: the node is to work on it while the client goes on.
+/// A larger block is sent at once, unless the commit comes next: the node is to work on it while the client goes on.
 const UNSENT_BYTES_MAX: usize = 32 << 10;
 
 pub(crate) struct Staging {
@@ -64,9 +64,14 @@ fn is_plain(write: &ChunkWrite) -> bool {
 /// Nobody else can stand in the way of its rows, so that nothing is to be told of them before the end; or the end comes
 /// next.
 fn may_stay_unsent(writes: &[ChunkWrite], is_last_statement: bool) -> bool {
-    let changes = |write: &ChunkWrite| matches!(write.kind, WriteKind::Insert | WriteKind::Delete | WriteKind::Change);
-    writes.iter().all(if is_last_statement { changes } else { is_plain })
-        && writes.iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
+    match is_last_statement {
+        true => writes.iter().all(|it| matches!(it.kind, WriteKind::Insert | WriteKind::Delete | WriteKind::Change)),
+        false => writes.iter().all(is_plain) && are_few(writes),
+    }
+}
+
+fn are_few<'a>(writes: impl IntoIterator<Item = &'a ChunkWrite>) -> bool {
+    writes.into_iter().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX
 }
 
 struct Lane {
@@ -132,7 +137,7 @@ impl Lane {
         let (link, continues, waiter) = (self.link.clone(), self.started, waiter.clone());
         let Stage { sub, writes } = stage;
         let turn = waiter.turn(txn, &writes);
-        let is_brief = !waiter.waits && may_stay_unsent(&writes, true);
+        let is_brief = !waiter.waits && may_stay_unsent(&writes, true) && are_few(&writes);
         let call = async move {
             let stage = || {
                 let (link, writes) = (link.clone(), writes.clone());

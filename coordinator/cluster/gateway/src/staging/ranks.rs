@@ -2,9 +2,9 @@
 //!
 //! A writer that waits for a key asks the primaries first, and then each further rank of replicas. Otherwise two writers could each win
 //! on one replica, and wait for each other. All nodes are called side by side if the rows have no keys, or if their writer waits for
-//! nobody. So a first attempt does not wait. The few rows of a last statement go with the requests to vote, which do not wait either.
+//! nobody. So a first attempt does not wait. The first blocks of a last statement go with the requests to vote, which do not wait either.
 
-use super::{Staging, UNSENT_BYTES_MAX, Waiter, is_plain, may_stay_unsent};
+use super::{Staging, Waiter, are_few, is_plain, may_stay_unsent};
 use crate::ingest::Block;
 use cluster::Link;
 use proto::{Result, Shortcut, SubTxn, WriteKind};
@@ -44,7 +44,7 @@ impl Staging {
             && !are_plain(blocks)
             && writes().all(|write| matches!(write.kind, WriteKind::Insert | WriteKind::Upsert))
             && !self.may_keep_for_votes(blocks)
-            && (blocks.iter().any(is_new) || writes().map(|write| write.body.len()).sum::<usize>() <= UNSENT_BYTES_MAX)
+            && (blocks.iter().any(is_new) || are_few(writes()))
     }
 
     /// Sends the blocks side by side, and waits until they have arrived. If another transaction holds one of their keys, it takes them
@@ -75,10 +75,14 @@ impl Staging {
         }
         // The rows of an attempt must not be left for a later call, which would wait for keys.
         let may_keep = others.is_empty() && are_plain(&firsts);
+        let go_with_votes = others.is_empty()
+            && !self.waiter.waits
+            && self.commits_next_block()
+            && firsts.iter().all(|(_, block)| block.is_replicated);
         for round in [firsts, others] {
             self.send_unsent(|node| round.iter().any(|(_, block)| block.node == *node)).await?;
             for (link, block) in round {
-                let may_stay = may_keep && may_stay_unsent(&block.writes, false);
+                let may_stay = go_with_votes || may_keep && may_stay_unsent(&block.writes, self.is_last_statement);
                 self.enqueue(link, block, may_stay, waiter).await?;
             }
             self.wait_firsts().await?;

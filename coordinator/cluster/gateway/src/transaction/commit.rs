@@ -11,11 +11,11 @@
 use super::state::Transaction;
 use crate::Cluster;
 use crate::voting::{Input, Output, Voting};
-use catalog::CatalogChange;
+use catalog::{CatalogChange, Gate};
 use chrono::DateTime;
 use cluster::Link;
 use cluster::errors::{cut_short, not_decided, wrong_answer};
-use cluster::leader::{Answer, CommitRequest, DeferredLock, Protocol, Request, Stage, Verdict};
+use cluster::leader::{Answer, CommitById, CommitRequest, DeferredLock, Protocol, Request, Stage, Verdict};
 use cluster::locks::{Mode, Object, Term, Wanted};
 use cluster::running::Phase;
 use cluster::tasks::the_living;
@@ -34,6 +34,8 @@ use types::PgType;
 
 /// More rows than this do not travel through a leader in another process.
 const RELAYED_BYTES_MAX: usize = 4 << 10;
+/// More rows than this do not travel with a commit in one phase, which hides all later commits while its node stages them.
+const ONE_PHASE_BYTES_MAX: usize = 32 << 10;
 
 /// What the gateway knows of a commit's end under its own lease.
 enum Ended {
@@ -71,6 +73,9 @@ impl Transaction {
     fn complete_changes(&mut self) -> Result<()> {
         if !self.unchecked.is_empty() || !self.deferred.is_empty() {
             return Err(Error::internal("rows were not checked against an exclusion constraint"));
+        }
+        if self.holds_load() {
+            return Err(Error::internal("the rows of a load were not staged"));
         }
         self.note_new_sequences()?;
         self.note_own_positions()?;
@@ -191,9 +196,11 @@ async fn send_rows(txn: &mut Transaction, rows: Rows) -> Result<bool> {
         txn.staging.arrived().await?;
         return Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the transaction was aborted"));
     }
-    let has_only_rows = txn.changes.is_empty() && txn.key.is_none() && txn.deferred_lock.is_none();
+    let has_only_rows =
+        txn.changes.is_empty() && txn.key.is_none() && txn.deferred_lock.is_none() && txn.members_count == 0;
     let needs_record = !txn.staging.shortcuts.takes(Shortcut::OnePhaseCommits, has_only_rows);
-    let is_too_large = !needs_record && txn.cluster.is_remote() && txn.staging.sole_unsent_bytes() > RELAYED_BYTES_MAX;
+    let bytes_max = if txn.cluster.is_remote() { RELAYED_BYTES_MAX } else { ONE_PHASE_BYTES_MAX };
+    let is_too_large = !needs_record && txn.staging.sole_unsent_bytes() > bytes_max;
     if rows == Rows::All || is_too_large || !txn.staging.shortcuts.allows(Shortcut::RowsWithCommit) {
         txn.staging.flush().await?;
     }
@@ -305,9 +312,12 @@ impl<'a> Ending<'a> {
         if self.cluster.check().is_err() {
             return Input::Answered(Verdict::Ended(Err(not_decided())));
         }
-        let request = match (self.txn.deferred_lock.clone(), Box::new(self.request(protocol))) {
-            (Some(lock), request) => Request::LockAndCommit(lock, request),
-            (None, request) => Request::Commit(request),
+        let request = Box::new(self.request(protocol));
+        let request = match request.lock.clone() {
+            _ if !self.cluster.is_remote() => Request::Commit(request),
+            _ if self.txn.base.allows(Gate::Groups) => Request::CommitById(CommitById::from(request)),
+            Some(lock) => Request::LockAndCommit(lock, request),
+            None => Request::Commit(request),
         };
         // Nobody here may abort it any more, not even a panic.
         self.txn.ended = true;
@@ -363,7 +373,8 @@ impl<'a> Ending<'a> {
             key: txn.key.clone(),
             is_client_write: txn.is_client_write,
             notifications: txn.notifications.clone(),
-            lock: None,
+            lock: txn.deferred_lock.clone(),
+            members_count: txn.members_count,
         }
     }
 }

@@ -7,7 +7,7 @@
 //! `unchecked` has the rows that exclusion constraints have yet to admit, `cached_keys` and `key_locks` serve foreign keys, and
 //! `watch` follows the rows of cursors. `numbers`, `changes` and `snapshots` fetch ids, changed times and older snapshots.
 //! `rewrites` marks the tables whose rows it has only written anew, and `migration` refuses what a subscriber could not follow.
-//! `actions` tells inserts, updates and deletes apart for publications.
+//! `actions` tells inserts, updates and deletes apart for publications. `loads` commits its rows with those of others.
 //! `free_keys` keeps SERIALIZABLE true of inserts that are rolled back.
 
 mod actions;
@@ -22,6 +22,7 @@ mod holders;
 mod journal;
 mod key_locks;
 mod keyed;
+mod loads;
 mod migration;
 mod numbers;
 mod rewrites;
@@ -37,6 +38,7 @@ pub use changes::ChangeView;
 pub use choice::{ReplicaChoice, StatementLinks};
 pub use key_locks::KeyUse;
 pub use keyed::KeyedChange;
+pub(crate) use loads::LoadQueues;
 pub use numbers::SequenceUser;
 pub use savepoint::Savepoint;
 pub use snapshots::ExportedSnapshot;

@@ -2,6 +2,7 @@
 
 use super::free_keys::FreeKeys;
 use super::journal::{Journal, UncheckedWrite};
+use super::loads::Load;
 use super::migration::Effect;
 use super::rewrites::Rewrites;
 use super::watch::Watches;
@@ -87,6 +88,9 @@ pub struct Transaction {
     /// Under which it happens once, however often it is tried.
     pub(crate) key: Option<String>,
     pub(crate) deferred_lock: Option<DeferredLock>,
+    pub(crate) load: Option<Box<Load>>,
+    /// The writes that it commits, if it is a group. Otherwise 0.
+    pub(crate) members_count: u32,
     pub(crate) ended: bool,
     /// It was dropped and is being aborted. When that is cut short (the runtime ends), nothing more is tried.
     pub(super) dropped: bool,
@@ -134,6 +138,8 @@ impl Transaction {
             free_keys: FreeKeys::default(),
             key: None,
             deferred_lock: None,
+            load: None,
+            members_count: 0,
             ended: false,
             unchecked: Vec::new(),
             marks: Vec::new(),
@@ -199,6 +205,12 @@ impl Transaction {
     /// Whether the writes of its statement wait for a transaction that holds their rows or keys. Otherwise they fail at once.
     pub fn set_waiting(&mut self, waits: bool) {
         self.staging.waiter().waits = waits;
+    }
+
+    /// It writes for so many members of a group. It waits for no row, and its commit has a record that keeps their number.
+    pub fn set_group(&mut self, members_count: usize) {
+        self.members_count = members_count as u32;
+        self.set_waiting(false);
     }
 
     /// A place at the end of the queue at these rows.

@@ -42,11 +42,15 @@ impl Transaction {
     /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
     #[boxed]
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
+        if self.hold(&[TableRows { table, rows: batch.clone(), overwrite: None }])? {
+            return Ok(batch.num_rows() as u64);
+        }
+        self.send_load().await?;
         self.note_inserts(table, &batch, None);
         self.write_successors(table, batch).await
     }
 
-    fn note_inserts(&mut self, table: &TableDef, rows: &RecordBatch, overwrite: Option<&Overwrite>) {
+    pub(super) fn note_inserts(&mut self, table: &TableDef, rows: &RecordBatch, overwrite: Option<&Overwrite>) {
         if rows.num_rows() > 0 {
             self.note_action(table.id, Action::Insert);
             if overwrite.is_some() {
@@ -81,12 +85,21 @@ impl Transaction {
     }
 
     /// As `write` or `upsert` for each table, and on return all keys are checked. Each node gets one call, as far as a block holds
-    /// its rows.
+    /// its rows. After [`Transaction::begin_load`], this and `write` may only hold the rows.
     ///
     /// # Errors
     /// As `upsert`. If the future is dropped, call `give_up_waiting`, and go back to a savepoint or abort.
     #[boxed]
     pub async fn write_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
+        if self.hold(tables)? {
+            return Ok(());
+        }
+        self.send_load().await?;
+        self.send_all(tables).await
+    }
+
+    #[boxed]
+    pub(super) async fn send_all(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         tables.iter().for_each(|one| self.note_inserts(one.table, &one.rows, one.overwrite));
         let are_combined = self.staging.shortcuts.takes(Shortcut::CombinedWrites, true);
         for together in tables.chunks(if are_combined { usize::MAX } else { 1 }) {
@@ -98,7 +111,7 @@ impl Transaction {
         self.check_holders()
     }
 
-    async fn send_rows(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
+    pub(super) async fn send_rows(&mut self, tables: &[TableRows<'_>]) -> Result<()> {
         self.follow_replicas().await?;
         let ranked = tables.iter().any(|rows| rows.table.checks_keys() || rows.overwrite.is_some());
         let blocks = self.routed(tables, ranked, false).await?;

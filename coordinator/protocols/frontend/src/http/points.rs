@@ -282,6 +282,10 @@ pub async fn store(client: &mut Client, tables: &[Points], request: &Request) ->
                 watch.guard(sql_session.points()?.admit_tenant(tenant, true)).await?;
             }
             let left_out = watch.guard(sql_session.points()?.write_points(&client.schema, tables, known)).await?;
+            if tables.is_empty() || (left_out.is_empty() && watch.guard_load(&mut *sql_session).await?) {
+                return Ok(());
+            }
+            watch.guard(sql_session.end_copy()).await?;
             drop(watch);
             for at in left_out {
                 upsert(client, &tables[at]).await?;

@@ -1,5 +1,5 @@
 //! One client's conversation from the first ReadyForQuery to its end: reads a message, answers it, and decides what an
-//! error means for what follows. Simple queries are here; `extended`, `pipeline`, `copy`, `rows` and `replication` add their parts.
+//! error means for what follows. Simple queries are here; `extended`, `pipeline`, `group`, `copy`, `rows` and `replication` add their parts.
 //!
 //! Invariants
 //! - An answer that has not gone out when its implicit transaction fails to commit never does.
@@ -50,6 +50,8 @@ pub(super) struct Connection {
     pub(super) unnamed: Option<Prepared>,
     pub(super) portals: Portals,
     pub(super) held: Vec<Held>,
+    /// The message that is being answered is a query string with a single statement.
+    pub(super) is_lone_query: bool,
     /// Where, after how many flushes, the first statement of an implicit transaction was answered that is not committed.
     pub(super) promised: Option<(u64, usize)>,
     /// Changes were committed since the last ReadyForQuery, as far as the session has been asked.
@@ -89,6 +91,7 @@ impl Connection {
             unnamed: None,
             portals: Portals::default(),
             held: Vec::new(),
+            is_lone_query: false,
             promised: None,
             has_committed: false,
         }
@@ -125,7 +128,7 @@ impl Connection {
                 _ if skip_to_sync => continue,
                 _ => {}
             }
-            self.cancel = self.running.start();
+            (self.cancel, self.is_lone_query) = (self.running.start(), false);
             let answered = match Frontend::decode(frame) {
                 Ok(message) => self.answer(message, memory).await,
                 Err(error) => Err(error.into()),
@@ -235,6 +238,7 @@ impl Connection {
             self.outlet.feed(&EmptyQueryResponse::new())?;
             return Ok(());
         };
+        self.is_lone_query = last == 0;
         if last > 0 {
             self.sql_session.announce_script();
         }
@@ -289,6 +293,11 @@ impl Connection {
         alone: bool,
     ) -> Result<Outcome, Failure> {
         if alone && self.sql_session.transaction_status() == TransactionStatus::Idle {
+            if self.sql_session.has_company(prepared)
+                && let Some(outcome) = Box::pin(self.run_in_group(prepared, &params, interrupts)).await?
+            {
+                return Ok(outcome);
+            }
             self.sql_session.announce_sync();
             let outcome = self.execute(prepared, params.clone(), interrupts).await?;
             if !matches!(outcome, Outcome::Done { .. }) || self.sql_session.sync_alone().await? {

@@ -33,7 +33,10 @@ impl Connection {
                 Frontend::CopyData(bytes) => interrupts.watch(&mut self.inlet, sink.write(bytes)).await??,
                 Frontend::CopyDone => {
                     let rows_count = interrupts.watch(&mut self.inlet, sink.finish()).await??;
-                    interrupts.watch(&mut self.inlet, self.sql_session.end_copy()).await??;
+                    let is_alone = self.promised.is_none() && (self.is_lone_query || self.inlet.has_sync());
+                    if !(is_alone && self.commit_copy_in_group(interrupts).await?) {
+                        interrupts.watch(&mut self.inlet, self.sql_session.end_copy()).await??;
+                    }
                     self.feed_notices()?;
                     return Ok(format!("COPY {rows_count}"));
                 }

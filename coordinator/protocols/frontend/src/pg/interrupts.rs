@@ -27,6 +27,11 @@ impl Interrupts {
         Interrupts { deadline: time_left.map(|left| Box::pin(tokio::time::sleep(left))), ..self }
     }
 
+    /// The statement has committed, so a cancel or a timeout must no longer fail it.
+    pub(super) fn heed_only_shutdown(&mut self) {
+        *self = Interrupts::start(self.shutdown.clone(), CancellationToken::new(), None);
+    }
+
     /// Work that reads the client's messages itself.
     pub(super) async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
         let guarded = pin!(self.cancellation.guard(work));

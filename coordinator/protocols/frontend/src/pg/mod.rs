@@ -23,6 +23,7 @@ mod decoder;
 mod encode;
 mod extended;
 mod failure;
+mod group;
 mod interrupts;
 mod large;
 mod negotiation;

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use write::{ComputedRows, Executions, ProposedRows};
 
 /// Fewer statements find their rows quicker by key than by a join.
-const JOINED_STATEMENTS_MIN: usize = 4;
+pub(super) const JOINED_STATEMENTS_MIN: usize = 4;
 
 impl Session {
     /// As `SqlSession::gather`.
@@ -105,7 +105,7 @@ impl Session {
     }
 
     /// Returns whether the session may run all plans, which are then current. Otherwise the first statement finds out why not.
-    async fn lock_and_renew(&mut self, batch: &mut Batch) -> Result<bool> {
+    pub(super) async fn lock_and_renew(&mut self, batch: &mut Batch) -> Result<bool> {
         let first = Arc::clone(&batch.plans[0].0);
         if self.txn.check_writable(first.writing().command()).is_err()
             || first.target().check_rights(self).await.is_err()
@@ -132,7 +132,8 @@ impl Session {
         Ok(true)
     }
 
-    async fn write_batch(
+    /// Stages the rows of all statements, which are `proposed` if they are known. Otherwise that is set once they are computed.
+    pub(super) async fn write_batch(
         &mut self,
         batch: &mut Batch,
         proposed: &mut Option<ProposedRows>,
@@ -142,7 +143,9 @@ impl Session {
             let ((plan, parsed), params) = (&batch.plans[run[0].plan], run.iter().map(Gathered::values).collect());
             all.push(Executions { plan: Arc::clone(plan), statement: &parsed.statement, params });
         }
-        *proposed = ProposedRows::of(self, &all).await?;
+        if proposed.is_none() {
+            *proposed = ProposedRows::of(self, &all).await?;
+        }
         let mut plans = std::mem::take(&mut self.protocol.joined_plans);
         let outcomes = write::run_batch(self, &all, proposed.as_ref(), &mut plans).await;
         self.protocol.joined_plans = plans;

@@ -1,13 +1,13 @@
 //! The session as the wire talks to it: parse, prepare, execute, sync.
 //!
-//! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `batch` runs pipelined writes together.
-//! `points` takes columns that come
-//! without a statement, and `console` and `replication` have what their clients need beyond SQL.
+//! `failover` repeats the `execution` of a statement that has lost its lease, and `measure` times it. `batch` runs pipelined writes together,
+//! and `group` those of several sessions. `points` takes columns that come without a statement, and `console` and `replication` have what their clients need beyond SQL.
 
 mod batch;
 mod console;
 mod execution;
 mod failover;
+mod group;
 mod measure;
 mod points;
 mod replication;
@@ -44,7 +44,7 @@ impl SqlSession for Session {
     }
 
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
-        let mut cache_key = self.protocol.statement_cache.look_up(&self.txn, sql);
+        let mut cache_key = self.protocol.shared.cache.look_up(&self.txn, sql);
         if let Some(cache_key) = cache_key.take_if(|cache_key| cache_key.any_shape().is_some()) {
             let text = sql.trim().trim_end_matches(';').into();
             return Ok(vec![Statement { text, request: None, interruptible: true, body: Some(Arc::new(cache_key)) }]);
@@ -169,6 +169,23 @@ impl SqlSession for Session {
 
     fn run_gathered(&mut self) -> BoxFuture<'_, Result<Vec<Outcome>>> {
         Box::pin(async move { polled(pin!(self.run_batch())).await })
+    }
+
+    fn has_company(&mut self, prepared: &Prepared) -> bool {
+        self.take_ticket(prepared)
+    }
+
+    fn execute_in_group<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+        withdrawn: &'a CancellationToken,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        Box::pin(async move { polled(pin!(self.join_group(prepared, params, withdrawn))).await })
+    }
+
+    fn commit_load<'a>(&'a mut self, withdrawn: &'a CancellationToken) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { polled(pin!(self.join_with_load(withdrawn))).await })
     }
 
     fn announce_sync(&mut self) {

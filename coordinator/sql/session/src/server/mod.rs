@@ -4,9 +4,8 @@
 pub mod gate;
 mod leases;
 
-use crate::session::Session;
+use crate::session::{Session, SharedStatements};
 use crate::state::{ServerState, SqlServerOptions, check_role_limit};
-use crate::statements::cache::StatementCache;
 use futures::future::BoxFuture;
 use gateway::Cluster;
 use parking_lot::Mutex;
@@ -27,7 +26,7 @@ const SECRET_BYTES_MAX: usize = 32;
 /// It lives as long as the process, and serves clients while it has a lease.
 pub struct SqlServer {
     pub(crate) shared: Arc<ServerState>,
-    statement_cache: Arc<StatementCache>,
+    statements: Arc<SharedStatements>,
 }
 
 impl SqlServer {
@@ -40,7 +39,7 @@ impl SqlServer {
     ) -> SqlServer {
         let started_us = clock.now_us();
         SqlServer {
-            statement_cache: Arc::default(),
+            statements: Arc::default(),
             shared: Arc::new(ServerState {
                 registry: SessionRegistry::new(options.server, Arc::clone(&cancels)),
                 engine,
@@ -60,7 +59,7 @@ impl SqlServer {
     /// # Errors
     /// The role may not log in.
     pub fn open_own(&self, cluster: &Arc<Cluster>, startup: Startup) -> Result<Box<dyn SqlSession>> {
-        Ok(Box::new(Session::open(&self.shared, Arc::clone(&self.statement_cache), cluster, startup)?))
+        Ok(Box::new(Session::open(&self.shared, Arc::clone(&self.statements), cluster, startup)?))
     }
 
     /// Whether it has a living lease.
@@ -142,7 +141,7 @@ impl SqlServer {
     /// both be refused, but never both let in.
     async fn admit(&self, cluster: &Arc<Cluster>, startup: Startup) -> Result<Session> {
         let (catalog, session) =
-            (cluster.catalog(), Session::open(&self.shared, Arc::clone(&self.statement_cache), cluster, startup)?);
+            (cluster.catalog(), Session::open(&self.shared, Arc::clone(&self.statements), cluster, startup)?);
         if let Ok(role) = catalog.role(&session.txn.login_user)
             && role.connection_limit >= 0
             && !role.superuser

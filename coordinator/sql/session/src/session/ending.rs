@@ -17,11 +17,16 @@ impl Session {
     /// Ends the transaction. Its settings are taken back or kept whatever becomes of its rows.
     pub async fn end(&mut self, ending: Ending) -> Result<()> {
         let ended = self.end_uncounted(ending).await;
+        self.count_ending(if ended.is_ok() { ending } else { Ending::Rollback });
+        ended
+    }
+
+    /// For `pg_stat_database`.
+    pub fn count_ending(&self, ending: Ending) {
         if let Ok(database) = self.txn.cluster.catalog().database(&self.txn.database) {
-            let counter = if ending == Ending::Commit && ended.is_ok() { Counter::Commits } else { Counter::Rollbacks };
+            let counter = if ending == Ending::Commit { Counter::Commits } else { Counter::Rollbacks };
             self.server.statistics.databases.add(database.oid, counter, 1);
         }
-        ended
     }
 
     /// As [`Session::end`], but `pg_stat_database` does not count the transaction.
@@ -80,9 +85,11 @@ impl Session {
         ended.map(|_| ())
     }
 
-    /// Checks what a COPY has staged, because the session had no part in that.
+    /// Stages what a load has held back, and checks what it has staged, because the session had no part in that.
     pub async fn check_staged(&mut self) -> Result<()> {
-        if self.txn.open.is_some() { write::check_staged(self, 0).await } else { Ok(()) }
+        let Some(transaction) = &self.txn.open else { return Ok(()) };
+        transaction.lock().await.send_load().await?;
+        write::check_staged(self, 0).await
     }
 
     /// Checks the rows of a COPY that has ended, and runs its AFTER triggers.
@@ -137,6 +144,7 @@ impl Session {
         self.protocol.direct_rows = None;
         self.txn.is_in_script = false;
         let ended = self.commit_implicit().await;
+        self.protocol.ticket = None;
         self.txn.rest();
         ended
     }
@@ -146,6 +154,9 @@ impl Session {
         self.autocommit.forget();
         self.protocol.direct_rows = None;
         self.protocol.batch = Default::default();
+        if self.protocol.ticket.take().is_some() {
+            self.protocol.failed_at = Some(self.server.clock.elapsed());
+        }
         self.txn.is_in_script = false;
         self.writes.computed = None;
         self.txn.failover.freshness = Freshness::Stale;

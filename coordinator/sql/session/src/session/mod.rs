@@ -9,6 +9,7 @@ use crate::routines::bodies::Bodies;
 use crate::state::{Autocommit, Client, Cursors, Nesting, ServerState, TransactionState, log_in};
 use crate::statements::cache::StatementCache;
 use crate::statements::gathered::Batch;
+use crate::statements::members::{StatementQueues, StatementTicket};
 use crate::statements::restore_chunks::Upload;
 use gateway::Cluster;
 use planner::TextForm;
@@ -18,6 +19,7 @@ use service::{Startup, Unlocked, audit};
 use settings::Variables;
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 use write::{Context, JoinedPlans};
 
 pub struct Session {
@@ -32,9 +34,20 @@ pub struct Session {
     pub protocol: ProtocolState,
 }
 
+/// What the sessions of a server know of each other's statements.
+#[derive(Default)]
+pub struct SharedStatements {
+    pub cache: StatementCache,
+    pub groups: StatementQueues,
+}
+
 /// What lasts from one call of the protocol to the next.
 pub struct ProtocolState {
-    pub statement_cache: Arc<StatementCache>,
+    pub shared: Arc<SharedStatements>,
+    /// Of the write that is alone in the current transaction, if it could be in a group.
+    pub ticket: Option<StatementTicket>,
+    /// When such a write last failed.
+    pub failed_at: Option<Duration>,
     /// How the protocol takes the texts of results.
     pub texts: TextForm,
     /// What the client was last told of the reported settings.
@@ -56,7 +69,7 @@ impl Session {
     /// As [`log_in`].
     pub fn open(
         server: &Arc<ServerState>,
-        statement_cache: Arc<StatementCache>,
+        shared: Arc<SharedStatements>,
         cluster: &Arc<Cluster>,
         startup: Startup,
     ) -> Result<Session> {
@@ -64,7 +77,9 @@ impl Session {
         let (texts, (told, batch, direct_rows, slot_exporter, upload)) = (TextForm::Plain, Default::default());
         let (limited_portal, unlocked) = (None, None);
         let protocol = ProtocolState {
-            statement_cache,
+            shared,
+            ticket: None,
+            failed_at: None,
             texts,
             told,
             batch,

@@ -195,7 +195,7 @@ impl CacheKey {
     pub async fn is_valid(&self, session: &mut Session, shape: &Arc<Shape>) -> bool {
         let valid = shape.is_valid(session).await;
         if !valid {
-            session.protocol.statement_cache.0.remove(&self.key);
+            session.protocol.shared.cache.0.remove(&self.key);
         }
         valid
     }
@@ -224,7 +224,7 @@ impl CacheKey {
     ) -> Option<Arc<Shape>> {
         let sql = self.sql.as_deref()?;
         // A statement that has run out of variants has constants that keep changing, such as the range of a dashboard.
-        let variants = match session.protocol.statement_cache.0.get(&self.key) {
+        let variants = match session.protocol.shared.cache.0.get(&self.key) {
             Some(Known::Learned(shapes)) if shapes.len() == VARIANTS_MAX && !self.parameterised => shapes,
             _ => Vec::new(),
         };
@@ -238,7 +238,7 @@ impl CacheKey {
             Err(_) => return None,
         };
         // Of two sessions that learn at the same time, one may lose its shape, and learns it again.
-        let (known, shape) = (&session.protocol.statement_cache.0, learned.map(Arc::new));
+        let (known, shape) = (&session.protocol.shared.cache.0, learned.map(Arc::new));
         let earlier = if let Some(Known::Learned(shapes)) = known.get(&self.key) { shapes } else { Vec::new() };
         let shapes = shape.iter().cloned().chain(earlier).take(VARIANTS_MAX).collect::<Vec<_>>();
         known.put(self.key.clone(), if shapes.is_empty() { Known::Refused } else { Known::Learned(shapes) });

@@ -68,6 +68,16 @@ impl ProposedRows {
         Ok(Some(ProposedRows { rows: concat(&schema, &parts)?, offsets, error }))
     }
 
+    /// Joins the rows that the sessions of a group have computed for their statements.
+    ///
+    /// # Errors
+    /// The rows do not have the columns of one table.
+    pub fn joined(parts: &[RecordBatch]) -> Result<ProposedRows> {
+        let mut offsets = vec![0];
+        parts.iter().for_each(|rows| offsets.push(offsets[offsets.len() - 1] + rows.num_rows()));
+        Ok(ProposedRows { rows: concat(&parts[0].schema(), parts)?, offsets, error: None })
+    }
+
     /// Those of the statement at this position.
     pub fn of_statement(&self, at: usize) -> Option<RecordBatch> {
         let (end, start) = (*self.offsets.get(at + 1)?, self.offsets[at]);

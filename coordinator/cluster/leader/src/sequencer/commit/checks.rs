@@ -90,7 +90,9 @@ impl Sequencer {
         let logged = request.changes.iter().filter(|change| !matches!(change, CatalogChange::Assume(_)));
         let changes = logged.cloned().chain(marks).chain(hinted).collect::<Vec<_>>();
         let (txn, key) = (self.txn_id(request.txn), request.key.clone());
-        let record = hints.record(Record::Commit { txn, seq, participants, changes: changes.clone(), key });
+        let members_count = request.members_count;
+        let record =
+            hints.record(Record::Commit { txn, seq, participants, changes: changes.clone(), key, members_count });
         let appended = tip.apply_once(&record, || self.log.append(&record));
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;
         if !changes.is_empty() {

@@ -71,6 +71,10 @@ impl Sequencer {
             }
             AdminRequest::Period { after, until } => answer(self.period(after, until)),
             AdminRequest::Positions => answer(self.secure_positions().await.map(|()| &self.positions)),
+            AdminRequest::GroupSizes(within) => {
+                let sizes = self.tip.lock().groups.sizes(&self.positions, within);
+                answer(Ok(sizes))
+            }
             AdminRequest::Tier => answer(self.located_tier()),
             AdminRequest::ClaimTier => answer(self.claim_tier().await),
             AdminRequest::Deletions(tables) => answer(Ok(self.deletions(&tables).await)),

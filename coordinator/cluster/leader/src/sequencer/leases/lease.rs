@@ -137,6 +137,7 @@ impl Leader for Lease {
                 request.lock = Some(lock);
                 self.call(Request::Commit(request))
             }
+            (_, Request::CommitById(request)) => self.call(Request::Commit(request.into())),
             (Err(_), Request::Commit(_)) if !Bug::EndedLeaseCommits.is_on() => {
                 Box::pin(ready(Ok(Answer::Verdict(Verdict::Ended(Err(not_decided()))))))
             }

@@ -62,7 +62,9 @@ impl Holdings {
                 let passage = sequencer.replication.barriers.pass(chunks).await;
                 self.with(txn, |held| held.passage = Some(passage)).map(done)
             }
-            Request::Commit(_) | Request::LockAndCommit(..) => unreachable!("the lease takes commits itself"),
+            Request::Commit(_) | Request::LockAndCommit(..) | Request::CommitById(_) => {
+                unreachable!("the lease takes commits itself")
+            }
             Request::Outcome { txn, after } => sequencer.outcome(txn, after).await.map(Answer::Verdict),
             Request::AwaitVisible(seq) => {
                 sequencer.wait_visible(seq).await;

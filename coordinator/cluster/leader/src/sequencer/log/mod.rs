@@ -1,6 +1,7 @@
 //! The two-phase log. Each `record` is a decision, and together they make the state that every voter has, with the `repeats`,
-//! the `recorded_history`, the `holds` and the `purges`. `raft_log` makes them durable.
+//! the `recorded_history` and its `groups`, the `holds` and the `purges`. `raft_log` makes them durable.
 
+mod groups;
 mod holds;
 mod purges;
 mod raft_log;

@@ -66,7 +66,7 @@ pub struct Characteristics {
 }
 
 impl Characteristics {
-    fn of_session(variables: &Variables) -> Characteristics {
+    pub(super) fn of_session(variables: &Variables) -> Characteristics {
         let (level, read_only, deferrable) = variables.default_modes();
         Characteristics { isolation: Isolation::named(level), read_only: *read_only, deferrable: *deferrable }
     }

@@ -19,7 +19,7 @@ use catalog::{CatalogChange, CatalogState, Relation};
 use cluster::Reads;
 use cluster::locks::{Owner, Term};
 use ddl::Caller;
-use definitions::{AggregateUse, Settings};
+use definitions::{AggregateUse, Settings, TableDef};
 use gateway::{Cluster, Transaction};
 use proto::{Error, Result, Shortcuts, SqlState};
 use resources::Spool;
@@ -56,6 +56,8 @@ pub struct TransactionState {
     pub wrote: AtomicBool,
     /// The session runs statements that nobody has confirmed, so nothing outside of it may change.
     pub forbids_effects: bool,
+    /// The open transaction is a group's, and waits for no lock.
+    pub is_carrier: bool,
     pub speculation: Speculation,
     /// Who writes the statements that the front end sends. Unlike a setting, no statement or rollback changes it.
     pub author: Author,
@@ -105,6 +107,7 @@ impl TransactionState {
             open: None,
             wrote: AtomicBool::new(false),
             forbids_effects: false,
+            is_carrier: false,
             speculation: Speculation::default(),
             author: Author::User,
             temporary: Temporary::default(),
@@ -139,7 +142,27 @@ impl TransactionState {
 
     /// `lock_timeout`.
     pub fn lock_timeout(&self) -> Option<Duration> {
-        self.variables.lock_timeout()
+        if self.is_carrier { Some(Duration::ZERO) } else { self.variables.lock_timeout() }
+    }
+
+    /// Whether the session's settings ask nothing of a commit that a group does not give.
+    pub fn may_commit_with_others(&self) -> bool {
+        let Characteristics { isolation, read_only, .. } = Characteristics::of_session(&self.variables);
+        isolation == Isolation::ReadCommitted
+            && !(read_only || self.forbids_effects)
+            && !self.variables.has_idempotency_key()
+            && !self.variables.commits_asynchronously()
+    }
+
+    /// Lets the rows that come next wait for a group, if they may be all that the transaction writes. The tables are locked.
+    pub async fn begin_load(&mut self, tables: &[&TableDef]) {
+        let applies = self.block.state == BlockState::Implicit
+            && !self.is_in_script
+            && self.may_commit_with_others()
+            && tables.iter().all(|table| write::loads_apart(table));
+        if applies {
+            self.handle().lock().await.begin_load(self.current_user(), tables);
+        }
     }
 
     /// Before each statement: at READ COMMITTED it sees what others have committed by now.

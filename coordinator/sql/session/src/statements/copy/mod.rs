@@ -52,7 +52,11 @@ pub async fn run(session: &mut Session, statement: &CopyStmt) -> Result<Outcome>
         (CopyDirection::To, source) => copy_out(session, source, form).await,
         (CopyDirection::From, CopySource::Table { name, columns }) => {
             let names = columns.iter().map(Ident::folded).collect();
-            copy_in(session, &name.schema_and_name(), names, form, condition.as_ref()).await
+            let target = Target::open(session, &name.schema_and_name(), names, condition.as_ref()).await?;
+            if file.is_none() && condition.is_none() {
+                session.txn.begin_load(&[&target.table]).await;
+            }
+            copy_in(session, target, !columns.is_empty(), form).await
         }
         (CopyDirection::From, CopySource::Query(_)) => {
             Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible"))
@@ -180,15 +184,8 @@ pub async fn columns_in(
     Ok(Box::new(ColumnSink { target, columns }))
 }
 
-async fn copy_in(
-    session: &mut Session,
-    name: &(Option<String>, String),
-    names: Vec<String>,
-    form: CopyForm,
-    condition: Option<&Expr>,
-) -> Result<Outcome> {
-    let is_listed = !names.is_empty();
-    let target = Target::open(session, name, names, condition).await?;
+/// `is_listed`: the statement names the columns.
+async fn copy_in(session: &mut Session, target: Target, is_listed: bool, form: CopyForm) -> Result<Outcome> {
     let context = session.txn.times()?;
     let mut typed = target.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect::<Vec<_>>();
     let mut object_names = None;

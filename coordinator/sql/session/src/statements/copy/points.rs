@@ -68,6 +68,9 @@ async fn write_first(
     let names = tables.iter().map(|points| points.table.as_str()).collect::<Vec<_>>();
     let (catalog, found) = locked(session, schema, &names).await?;
     let (snapshot, _, reads) = session.read_directly(None).await?;
+    if known == KnownPoints::Unlikely {
+        session.txn.begin_load(&found.iter().flatten().map(|table| &**table).collect::<Vec<_>>()).await;
+    }
     let (transaction, shortcuts) = (session.txn.handle(), session.txn.shortcuts());
     let (mut held, mut counts, mut cells_count) = (Vec::new(), Vec::new(), 0);
     for (points, table) in tables.iter().zip(found) {

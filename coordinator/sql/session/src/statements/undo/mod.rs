@@ -17,8 +17,9 @@ use crate::scope::host::{answer_of, argument_rows};
 use crate::session::Session;
 use catalog::CatalogState;
 use definitions::TableDef;
-use pgcatalog::Row;
-use proto::{Error, Result, SqlState, TableId};
+use gateway::Cluster;
+use pgcatalog::{Row, Value};
+use proto::{Error, Lsn, Result, SqlState, TableId};
 use semantics::host::{self, HostCall};
 use service::Notice;
 use std::sync::Arc;
@@ -34,12 +35,25 @@ pub async fn commits(session: &mut Session, call: &HostCall) -> Result<host::Ans
     for arguments in argument_rows(call)? {
         let id = TableId(arguments[0].as_int().unwrap_or_default() as u32);
         let (table, since) = (table_of(session, &catalog, id)?, arguments[1].as_str());
-        results.push(rows(session, &queries::commits(table, since)).await?);
+        let mut listed = rows(session, &queries::commits(table, since)).await?;
+        add_statements(&session.txn.cluster, &mut listed).await?;
+        results.push(listed);
         if since == "-infinity" {
             note_unlisted(session, table).await?;
         }
     }
     answer_of(&results, &call.columns)
+}
+
+/// Adds to each commit how many statements of different clients it has. The newest commit is the first.
+async fn add_statements(cluster: &Cluster, commits: &mut [Row]) -> Result<()> {
+    let positions = commits.iter().map(|commit| commit[0].as_str().parse()).collect::<Result<Vec<Lsn>>>()?;
+    let (Some(newest), Some(oldest)) = (positions.first(), positions.last()) else { return Ok(()) };
+    let sizes = cluster.group_sizes(*oldest..=*newest).await?;
+    for (commit, position) in commits.iter_mut().zip(positions) {
+        commit.push(sizes.of(position).map_or(Value::Null, |count| Value::Int(count.into())));
+    }
+    Ok(())
 }
 
 /// A list that a change of the table has cut short must not look complete.

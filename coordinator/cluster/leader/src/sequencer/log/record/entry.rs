@@ -4,6 +4,7 @@
 //! 1  txn  seq u64  count u32  text*  has key u8  [text]     a commit without catalog changes; its participants and its key
 //! 2  count u32  txn*                                        `Finished`
 //! 3  text                                                   any record, as JSON
+//! 4  members u32  txn  seq u64 …                            the commit of a group, which goes on as 1
 //!
 //! txn   cluster 16 bytes  epoch u64  number u64
 //! text  length u32  UTF-8
@@ -17,6 +18,7 @@ use proto::{ClusterId, CommitSeq, Error, NodeName, Result, TxnId};
 const COMMIT: u8 = 1;
 const FINISHED: u8 = 2;
 const JSON: u8 = 3;
+const GROUP: u8 = 4;
 
 type Decoded<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -25,8 +27,13 @@ impl Record {
     pub fn encode(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(80);
         match self {
-            Record::Commit { txn, seq, participants, changes, key } if changes.is_empty() => {
-                bytes.put_u8(COMMIT);
+            Record::Commit { txn, seq, participants, changes, key, members_count } if changes.is_empty() => {
+                if *members_count == 0 {
+                    bytes.put_u8(COMMIT);
+                } else {
+                    bytes.put_u8(GROUP);
+                    bytes.put_u32_le(*members_count);
+                }
                 put_txn(&mut bytes, txn);
                 bytes.put_u64_le(seq.0);
                 bytes.put_u32_le(participants.len() as u32);
@@ -74,11 +81,12 @@ fn take_record(entry: &mut &[u8]) -> Decoded<Record> {
         return Ok(serde_json::from_slice(std::mem::take(entry))?);
     }
     match entry.try_get_u8()? {
-        COMMIT => {
+        kind @ (COMMIT | GROUP) => {
+            let members_count = if kind == GROUP { entry.try_get_u32_le()? } else { 0 };
             let (txn, seq, count) = (take_txn(entry)?, CommitSeq(entry.try_get_u64_le()?), entry.try_get_u32_le()?);
             let participants = (0..count).map(|_| take_text(entry).map(NodeName::from)).collect::<Decoded<_>>()?;
             let key = if entry.try_get_u8()? == 0 { None } else { Some(take_text(entry)?.to_owned()) };
-            Ok(Record::Commit { txn, seq, participants, changes: Vec::new(), key })
+            Ok(Record::Commit { txn, seq, participants, changes: Vec::new(), key, members_count })
         }
         FINISHED => {
             let count = entry.try_get_u32_le()?;
@@ -107,17 +115,19 @@ mod tests {
     #[test]
     fn records_are_read_from_joined_entries_and_from_old_ones_but_not_from_a_part() {
         let txn = TxnId { cluster: ClusterId(*b"0123456789abcdef"), epoch: 3, number: 5 << 40 };
-        let commit = |changes, key| Record::Commit {
+        let commit = |changes, key, members_count| Record::Commit {
             txn,
             seq: CommitSeq(9),
             participants: vec!["dn1".into(), "ü".into()],
             changes,
             key,
+            members_count,
         };
         let records = [
-            commit(Vec::new(), None),
-            commit(vec![CatalogChange::DropNode("dn2".into())], None),
-            commit(Vec::new(), Some("{key".to_owned())),
+            commit(Vec::new(), None, 0),
+            commit(Vec::new(), None, 7),
+            commit(vec![CatalogChange::DropNode("dn2".into())], None, 2),
+            commit(Vec::new(), Some("{key".to_owned()), 0),
             Record::Finished { txns: vec![txn, TxnId { number: 1, ..txn }] },
             Record::Done { txn },
         ];

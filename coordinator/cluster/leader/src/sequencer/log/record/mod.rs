@@ -6,6 +6,7 @@ mod recent;
 
 pub use recent::Logged;
 
+use super::groups::Groups;
 use super::holds::Holds;
 use super::purges::Purges;
 use super::recorded_history::RecordedHistory;
@@ -42,6 +43,9 @@ pub enum Record {
         /// The client's name for it, under which it happens once.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<String>,
+        /// The writes that it has, if it is a group. Otherwise 0.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        members_count: u32,
     },
     /// A `Commit`, which also decides the transactions that hold its hints on these nodes.
     Hinted { commit: Box<Record>, companions: Vec<(TxnId, NodeName)> },
@@ -118,6 +122,8 @@ pub struct Machine {
     pub holds: Holds,
     #[serde(default, skip_serializing_if = "Purges::is_empty")]
     pub purges: Purges,
+    #[serde(default, skip_serializing_if = "Groups::is_empty")]
+    pub groups: Groups,
     /// Of the last `ReserveIds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_ids: Option<NextIds>,
@@ -146,6 +152,7 @@ impl Machine {
             history: None,
             holds: Holds::default(),
             purges: Purges::default(),
+            groups: Groups::default(),
             reserved_ids: None,
             reserved_positions: BTreeMap::new(),
             recoveries: 0,
@@ -215,7 +222,7 @@ impl Machine {
                 self.has_sole_voter &= 2 * vacant > self.members.len();
             }
             Record::Commit { seq, .. } if *seq <= self.seq => {}
-            Record::Commit { txn, seq, participants, changes, key } => {
+            Record::Commit { txn, seq, participants, changes, key, members_count } => {
                 for change in changes {
                     // From now on the name stands for another data directory, or for none.
                     if let CatalogChange::DropNode(name) | CatalogChange::RenewNode { name, .. } = change {
@@ -235,6 +242,9 @@ impl Machine {
                 if let Some(history) = &mut self.history {
                     history.note_commit(*seq, changes);
                 }
+                if *members_count > 0 {
+                    self.groups.add(*seq, *members_count);
+                }
                 self.recent.add(self.seq, *seq, txn);
                 self.seq = *seq;
             }
@@ -250,6 +260,7 @@ impl Machine {
             Record::Done { txn } => self.finish(txn),
             Record::Acknowledged { node, seq } => self.acknowledge(node, *seq),
             Record::History { moments, oldest } => {
+                self.groups.forget_until(oldest.unwrap_or(self.seq));
                 let history = self.history.take().unwrap_or_else(|| RecordedHistory::new(&self.catalog));
                 self.history = oldest.and_then(|oldest| history.advanced(moments, oldest));
             }
@@ -290,6 +301,10 @@ impl Machine {
     }
 }
 
+fn is_zero(count: &u32) -> bool {
+    *count == 0
+}
+
 /// JSON's maps have text keys only.
 mod pairs {
     use super::{BTreeMap, Decision, TxnId};
@@ -313,7 +328,14 @@ mod tests {
     pub(crate) fn commit(number: u64) -> Record {
         let txn = TxnId { cluster: ClusterId::NONE, epoch: 1, number };
         let key = Some(format!("key {number}"));
-        Record::Commit { txn, seq: CommitSeq(number), participants: Vec::new(), changes: Vec::new(), key }
+        Record::Commit {
+            txn,
+            seq: CommitSeq(number),
+            participants: Vec::new(),
+            changes: Vec::new(),
+            key,
+            members_count: 0,
+        }
     }
 
     /// Were they copied for each commit, it would take an hour.

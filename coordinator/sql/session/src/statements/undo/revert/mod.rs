@@ -36,6 +36,7 @@ pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result
         return Err(wrong_state(format!("commit {position} of table \"{}\" has already been reverted", table.name))
             .detail(format!("Commit {later} has reverted it.")));
     }
+    note_group(session, position).await?;
     let mut tables = Box::pin(links::linked_tables(session, &catalog, table, position)).await?;
     tables.retain(|table| !done.contains(table));
     for other in tables.iter().copied().filter(|other| *other != id).collect::<Vec<_>>() {
@@ -48,6 +49,18 @@ pub async fn revert(session: &mut Session, id: TableId, position: Lsn) -> Result
             Box::pin(revert_table(session, &catalog, table, position, &past)).await?;
         }
     }
+    Ok(())
+}
+
+/// The caller may know only of its own statement.
+async fn note_group(session: &mut Session, position: Lsn) -> Result<()> {
+    let text = match session.txn.cluster.group_sizes(position..=position).await?.of(position) {
+        Some(1) => return Ok(()),
+        Some(count) => format!("commit {position} has the statements of {count} clients, and a revert undoes them all"),
+        None => format!("commit {position} may have the statements of several clients, and a revert undoes them all"),
+    };
+    let hint = "To undo only some rows, copy them back from FOR SYSTEM_TIME CHANGES SINCE.";
+    session.client.notice(&session.txn, Notice::warning(SqlState::WARNING, text).hint(hint));
     Ok(())
 }
 
