@@ -1,8 +1,8 @@
 //! A data node: `storage` and `exec` behind `proto::DataNode`.
 //!
 //! It is not a server (`network::wire::serve_node` puts it on a socket, embedded mode calls it directly), it knows no SQL
-//! text and no catalog, and it never calls a coordinator. Of other nodes it only takes rows they have published for it, as
-//! a fragment says.
+//! text and no catalog, and it never calls a coordinator. Of other nodes it only takes the rows and the `copies` that they have
+//! published for it, as a coordinator says.
 //!
 //! Invariants
 //! - Query work runs on the node's own runtime ([`Node`] owns it), so that it cannot hold up prepare and commit.
@@ -17,6 +17,7 @@
 //! `disks` times the fsyncs of a process, so that a node can say that its disk hangs.
 
 mod chunks;
+mod copies;
 mod disks;
 mod flight_tickets;
 mod imports;

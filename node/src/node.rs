@@ -1,6 +1,7 @@
 //! The node itself: the verbs of `DataNode` on a store, and what other nodes may ask.
 
 use crate::chunks::Chunks;
+use crate::copies::Copies;
 use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::imports::Imports;
@@ -68,6 +69,7 @@ pub struct Node {
     offers: Offers,
     votes: Arc<Votes>,
     pub(crate) imports: Arc<Imports>,
+    pub(crate) copies: Arc<Copies>,
     flight_addr: OnceLock<String>,
     disk: Option<Arc<WatchedDisk>>,
     /// Where a commit of one round waits for its fsync.
@@ -95,6 +97,7 @@ impl Node {
             engine.spill = Some(Spill::open(&dir.join("spill"), options.spill_bytes_max)?);
         }
         let executor = Executor::new(Arc::new(Chunks(Arc::clone(&store))), Arc::clone(&clock), &engine);
+        let copies = Arc::new(Copies::new(Arc::clone(&clock), rng, Arc::clone(&publishers)));
         let executor = executor.with_publishers(publishers);
         let resolver = Resolver::new(Arc::new(Chunks(Arc::clone(&store))));
         let resolver = Arc::new(move |txn, change: &ChunkWrite| resolver.resolve(txn, change));
@@ -110,6 +113,7 @@ impl Node {
             offers,
             votes: Arc::default(),
             imports: Arc::default(),
+            copies,
             flight_addr: OnceLock::new(),
             disk: None,
             commits: Way::HandedOver,
@@ -473,5 +477,9 @@ impl Publisher for Node {
             return Err(Error::new(SqlState::DATA_NODE_ASSIGNMENT, text));
         }
         self.queries.fetch(request).await
+    }
+
+    async fn fetch_copy(&self, ticket: u64) -> Result<proto::FrameStream> {
+        self.copies.take(ticket)
     }
 }

@@ -1,8 +1,10 @@
 //! The node's calls on whole replicas: copies, digests, and moves to and from the tier.
 
+use crate::copies::Receipt;
 use crate::node::{Node, blocking, streamed};
 use async_trait::async_trait;
 use futures::TryStreamExt;
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::tier::{ReplicaMove, SetAccess, TierStats};
 use proto::{CommitSeq, Digest, FrameStream, NodeReplicas, ReplicaId, Result};
 use std::sync::Arc;
@@ -34,6 +36,18 @@ impl NodeReplicas for Node {
         }
         let imports = Arc::clone(&self.imports);
         self.stored(move |store| imports.finish(store, import)).await
+    }
+
+    async fn publish(&self, request: PublishRequest) -> Result<Publication> {
+        let PublishRequest { replica, after, until, epoch, bytes_per_second } = request;
+        let frames = self.export(replica, after, until, epoch, SetAccess::Refer).await?;
+        Ok(self.copies.publish(frames, bytes_per_second))
+    }
+
+    async fn copy(&self, request: CopyRequest) -> Result<u64> {
+        let receipt = Arc::<Receipt>::default();
+        let frames = self.copies.fetch(&request, Arc::clone(&receipt)).await?;
+        self.import(request.replica, frames).await.map(|()| receipt.bytes())
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq, sets: SetAccess) -> Result<Digest> {

@@ -1,17 +1,17 @@
-//! What data nodes ask of each other, and it is one thing: rows of a query that one of them has published for another. Who
-//! publishes what, and who is to fetch it, the coordinator says in the fragments it sends; a node starts nothing by
-//! itself.
+//! What data nodes ask of each other: rows of a query, or the `copies` of a replica, that one of them has published for another.
+//! The coordinator says who publishes what, and who is to fetch it. A node starts nothing by itself.
 //!
 //! Published rows lie in numbered streams, each fetched once by one node. They are there as long as the fragment that
 //! publishes them runs: dropping its answer ends it, and with it every claim to its rows.
 
-use crate::data_node::{FragmentStream, NodeIdentity};
+use crate::data_node::{FragmentStream, FrameStream, NodeIdentity};
 use crate::{CommitSeq, Result};
 use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// A node as other nodes find it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddress {
     pub identity: NodeIdentity,
     /// `host:port`; nodes in one process know each other by name.
@@ -67,6 +67,12 @@ pub trait Publisher: Send + Sync + 'static {
     /// `DATA_NODE_ASSIGNMENT` when it is another node, `CONNECTION_FAILURE` when it cannot be reached or has no such rows
     /// any more; its own.
     async fn fetch(&self, request: FetchRequest) -> Result<FragmentStream>;
+
+    /// The frames of the export that was published under this ticket.
+    ///
+    /// # Errors
+    /// `CONNECTION_FAILURE` when the node cannot be reached, or has no such export any more; those of the export.
+    async fn fetch_copy(&self, ticket: u64) -> Result<FrameStream>;
 }
 
 /// How a node finds others. Supplied by the binary: gRPC to another process, or a node in this one.

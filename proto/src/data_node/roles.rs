@@ -5,6 +5,7 @@
 //!
 //! A method has a default only if it can be made of other methods. So a wrapper cannot drop a call by omitting it.
 
+use crate::copies::{CopyRequest, Publication, PublishRequest};
 use crate::health::DiskHealth;
 use crate::purge::{PurgeAnswer, PurgeStep};
 use crate::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
@@ -251,6 +252,16 @@ pub trait NodeReplicas: Send + Sync + 'static {
     /// # Errors
     /// `OBJECT_NOT_IN_PREREQUISITE_STATE` when the replica has later commits, or a vote for one.
     async fn import(&self, replica: ReplicaId, frames: FrameStream) -> Result<()>;
+
+    /// As `export`, but another node fetches the frames. Neither this nor `copy` may be called before the upgrade to this release
+    /// is finalized.
+    async fn publish(&self, request: PublishRequest) -> Result<Publication>;
+
+    /// As `import`, of the frames that another node has published. Returns their size.
+    ///
+    /// # Errors
+    /// Those of `import`, and those of the source, which name that node.
+    async fn copy(&self, request: CopyRequest) -> Result<u64>;
 
     /// Reads every byte of the replica's files from the disk.
     ///

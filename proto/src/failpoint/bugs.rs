@@ -104,6 +104,7 @@ bugs! {
     CLUSTER {
         WithdrawnMemberCommits (Appends, Delays),
         MembersAnsweredBeforeCommit (Appends, Delays),
+        FailedFetchCounts (Moves, Nodes),
         /// A participant whose vote was lost is taken for a yes.
         CommitWithoutVote (Appends, Nodes),
         /// The client is answered when the record is appended, not when it is durable.

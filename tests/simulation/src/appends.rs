@@ -33,7 +33,7 @@ pub enum Write {
 
 /// One transaction. `refreshed` is the snapshot of the session's previous read.
 pub async fn run(session: &Session, cluster: &Arc<Cluster>, refreshed: &mut CommitSeq) -> Result<()> {
-    match between(0..27) {
+    match between(0..29) {
         0..4 => read(session, cluster, refreshed).await,
         4..8 => write(session, cluster, Write::Insert).await,
         8..10 => write(session, cluster, Write::Contend).await,
@@ -43,7 +43,11 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>, refreshed: &mut Comm
         16..18 => write(session, cluster, Write::Alter).await,
         18..20 => write(session, cluster, Write::UnderRowLock).await,
         20..25 => write(session, cluster, Write::Autocommit).await,
-        _ => with_session_lock(session, cluster).await,
+        25..27 => with_session_lock(session, cluster).await,
+        _ => {
+            crate::loads::run(session, cluster).await;
+            Ok(())
+        }
     }
 }
 
@@ -162,7 +166,7 @@ async fn statements(session: &Session, cluster: &Arc<Cluster>, txn: &mut Transac
     Ok(number)
 }
 
-fn note_attempt(session: &Session, txn: &Transaction, write: Write, locked: Option<RowId>) -> (usize, Vec<Key>) {
+pub fn note_attempt(session: &Session, txn: &Transaction, write: Write, locked: Option<RowId>) -> (usize, Vec<Key>) {
     let mut history = session.world.history.lock();
     let (number, table) = (history.attempts.len(), one_of(&[REPLICATED, REPLICATED, SINGLE]));
     // New chunks are needed every few seconds.
@@ -195,6 +199,7 @@ fn note_attempt(session: &Session, txn: &Transaction, write: Write, locked: Opti
         idempotency_key: if let Write::Idempotent(key) = write { Some(key) } else { None },
         has_happened: Some(false),
         acknowledged: None,
+        is_member: false,
         is_asynchronous: write == Write::Asynchronous,
         may_be_lost: false,
     });

@@ -43,6 +43,8 @@ pub struct Attempt {
     pub has_happened: Option<bool>,
     /// The sequence with which its commit was acknowledged.
     pub acknowledged: Option<CommitSeq>,
+    /// It was acknowledged as a member of a group, whose sequence it shares.
+    pub is_member: bool,
     pub is_asynchronous: bool,
     /// Its node lost power before this asynchronous commit had to be durable. At the end: it is lost.
     pub may_be_lost: bool,
@@ -98,6 +100,12 @@ impl History {
             attempt.has_happened = self.sequences.get(&attempt.txn).map(|own| *own == seq);
             self.answers.remove(&seq);
         }
+    }
+
+    pub fn acknowledge_member(&mut self, number: usize, seq: CommitSeq) {
+        self.acknowledge(number, seq);
+        self.attempts[number].is_member = true;
+        self.known = self.known.max(seq);
     }
 
     pub fn note_answer(&mut self, seq: CommitSeq, span: Range<Duration>) {
@@ -194,7 +202,7 @@ impl History {
         for (seq, number) in commits {
             let attempt = &self.attempts[number];
             let View { snapshot, alterations } = &attempt.view;
-            assert!(seq > last, "two commits have the sequence {seq}");
+            assert!(seq > last || attempt.is_member, "two commits have the sequence {seq}");
             assert!(
                 last_alteration.is_none_or(|it| alterations.contains(&it)),
                 "an outdated definition was used by {attempt:?}"

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use cluster::runtime::timeout;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::bucket::Objects;
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::failpoint::Bug;
 use proto::health::DiskHealth;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
@@ -44,8 +45,13 @@ pub fn start(world: &Arc<World>, index: usize) {
             let _ = store.abort(txn);
         }
     }
-    *world.nodes[index].lock() =
-        Some(Node { store, imports: Vec::new(), horizon: CommitSeq::ZERO, process: between(0..u64::MAX) });
+    *world.nodes[index].lock() = Some(Node {
+        store,
+        imports: Vec::new(),
+        published: Default::default(),
+        horizon: CommitSeq::ZERO,
+        process: between(0..u64::MAX),
+    });
     world.history.lock().note_synced(index);
     spawn(host, keep_up(Arc::clone(world), index, sync_delay));
 }
@@ -445,6 +451,28 @@ impl NodeReplicas for Connection {
         [self.from, Host::Node(self.index)].into_iter().for_each(|host| self.world.note_critical_step(host));
         self.call(Reaction::Retry, finish).await?;
         Ok(outcome.await.map_err(|_| lost(Reaction::Retry))??)
+    }
+
+    async fn publish(&self, request: PublishRequest) -> Result<Publication> {
+        let PublishRequest { replica, after, until, epoch, .. } = request;
+        let frames = self.export(replica, after, until, epoch, SetAccess::Refer).await?.try_collect().await?;
+        let ticket = between(0..u64::MAX);
+        self.call(Reaction::Retry, move |node| Ok(node.published.insert(ticket, frames))).await?;
+        Ok(Publication { ticket, progress: stream::empty().boxed() })
+    }
+
+    async fn copy(&self, CopyRequest { replica, source, ticket, .. }: CopyRequest) -> Result<u64> {
+        let is_source = |index: &usize| catalog::node_of_member(*index as u64 + 1) == source.identity.name;
+        let index = self.world.machines().into_iter().find(is_source).unwrap();
+        self.world.note_critical_step(Host::Node(index));
+        self.sometimes_delay().await;
+        let source = Connection::new(&self.world, Host::Node(self.index), index);
+        let fetched = source.call(Reaction::Retry, move |node| Ok(node.published.remove(&ticket))).await;
+        let frames = fetched.and_then(|frames| frames.ok_or_else(|| lost(Reaction::Retry)));
+        let frames = frames.map_err(|error| Error { names_node: true, ..error })?;
+        self.world.count("copy from node to node");
+        let bytes = frames.iter().map(|frame| frame.len() as u64).sum();
+        self.import(replica, stream::iter(frames).map(Ok).boxed()).await.map(|()| bytes)
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq, sets: SetAccess) -> Result<Digest> {

@@ -27,6 +27,12 @@ impl Session {
         Session { world: Arc::clone(world), server, owner, _running }
     }
 
+    /// A further session of the same server, for as long as this one waits for it.
+    pub fn sibling(&self, number: usize) -> Session {
+        let pid = self.owner.pid().unwrap() + 1000 * (number as i32 + 1);
+        Session { owner: Owner::session(pid), ..Session::new(&self.world, self.server, 0) }
+    }
+
     pub async fn begin(&self, cluster: &Arc<Cluster>) -> Result<Transaction> {
         let known = self.world.history.lock().known;
         cluster.sync().await?;

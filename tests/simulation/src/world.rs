@@ -48,6 +48,8 @@ pub struct Node {
     pub store: Store,
     /// They have all their frames, and are finished together.
     pub imports: Vec<(Import, oneshot::Sender<Result<(), StorageError>>)>,
+    /// The exports that other nodes may fetch, by their tickets.
+    pub published: BTreeMap<u64, Vec<Bytes>>,
     pub horizon: CommitSeq,
     pub process: u64,
 }

@@ -36,6 +36,8 @@ pub enum Gate {
     RevertMarks,
     /// Concurrent writes commit as a group, and a commit names its chunks by their ids.
     Groups,
+    /// Data nodes copy replicas from each other.
+    DirectCopies,
 }
 
 impl Gate {
@@ -53,7 +55,8 @@ impl Gate {
             | Gate::ExtensionOwners
             | Gate::StoppedWorkers
             | Gate::RevertMarks
-            | Gate::Groups => 26,
+            | Gate::Groups
+            | Gate::DirectCopies => 26,
         }
     }
 }

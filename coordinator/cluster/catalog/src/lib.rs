@@ -72,7 +72,7 @@ pub use objects::{
     sequence_of,
 };
 pub use past::{PastCatalog, Period, Versions};
-pub use placement::{Loss, Placement, VACANT, crowding, is_second_copy};
+pub use placement::{Loss, Placement, RingPlace, VACANT, crowding, is_second_copy};
 pub use publications::{PublishedRows, PublishedTable};
 pub use publish::Catalog;
 pub use restore::Restorable;

@@ -1,7 +1,7 @@
 //! The backups that a cluster remembers, and the catalog of a backup in another cluster: its databases, roles, definitions and
 //! chunks on this cluster's nodes.
 
-use crate::{BackupId, CatalogState, Job, Restorer, Tag, errors};
+use crate::{BackupId, CatalogState, Job, Restorer, RingPlace, Tag, errors};
 use definitions::{ChunkDef, Hypertable, Replica};
 use proto::slots::SLOTS_COUNT;
 use proto::{Error, NodeName, ReplicaId, Result, SlotSet, SqlState};
@@ -146,7 +146,8 @@ impl CatalogState {
             for chunk in backup.chunks(id).iter() {
                 // A chunk of one of the present hash slices goes where the new ones of that slice go. The others go round the nodes.
                 let position = slices.iter().position(|slots| *slots == chunk.slots).unwrap_or(all_placed.len());
-                let nodes = placement.pick(self.servers(), position as i64, placement.factor, &[], |_| true);
+                let place = RingPlace { position: position as i64, interval: table.interval_at(chunk.time.start()) };
+                let nodes = placement.pick(self.servers(), place, placement.factor, &[], |_| true);
                 let replicas = nodes.into_iter().map(|node| Replica::new(node, replica_id()));
                 all_placed.push(Arc::new(chunk.with(replicas.collect())));
             }

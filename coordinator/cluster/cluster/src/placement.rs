@@ -2,10 +2,10 @@
 //!
 //! Hash slice i of a time slice goes to data node i modulo their number; without a space dimension, slices
 //! go round the nodes; a plain table's only chunk goes where its oid falls. Further replicas go to the nodes that
-//! follow, in other zones if possible, and nodes that are down are passed over. A slice that exists keeps its time range
+//! follow (`Placement::pick`), in other zones if possible, and nodes that are down are passed over. A slice that exists keeps its time range
 //! and the slots its chunks took, whatever the table's settings became since.
 
-use catalog::{ChunkIndex, Placement, Servers};
+use catalog::{ChunkIndex, Placement, RingPlace, Servers};
 use definitions::{ChunkDef, Replica, TableDef};
 use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TimeRange};
 
@@ -44,13 +44,15 @@ pub fn plan_chunk(
     let group = group.expect("the hash slices cover all slots");
     let taken = |slot: &Slot| slices.iter().any(|slice| slice.find(*slot).is_some());
     let slots = SlotSet::hash_slice(group, hash_slices).iter().filter(|slot| !taken(slot)).collect();
+    let interval = table.interval_at(range.start());
     let position = match &table.hypertable {
         None => table.id.0.into(),
         Some(hypertable) if hypertable.space.is_some() => group as i64,
-        Some(hypertable) => range.start().div_euclid(hypertable.slicing.width()),
+        Some(_) => interval,
     };
+    let place = RingPlace { position, interval };
     let ids = std::iter::once(ReplicaId::first_of(id)).chain(std::iter::repeat_with(replica_id));
-    let replicas = data_nodes(site, position)?.into_iter().zip(ids).map(|(node, id)| Replica::new(node, id)).collect();
+    let replicas = data_nodes(site, place)?.into_iter().zip(ids).map(|(node, id)| Replica::new(node, id)).collect();
     Ok(ChunkDef {
         id,
         table: table.id,
@@ -65,14 +67,14 @@ pub fn plan_chunk(
 
 /// As many as the factor says, of those that are up. When none is, one that is down: the write then says why. A replicated chunk
 /// with only one gets a second that is down: that replica falls behind with the first commit, which therefore gets hints.
-fn data_nodes(site: &Site<'_>, position: i64) -> Result<Vec<NodeName>> {
+fn data_nodes(site: &Site<'_>, place: RingPlace) -> Result<Vec<NodeName>> {
     let (placement, servers) = (site.placement, site.servers);
-    let mut nodes = placement.pick(servers, position, placement.factor, &[], site.is_up);
+    let mut nodes = placement.pick(servers, place, placement.factor, &[], site.is_up);
     if nodes.is_empty() {
-        nodes = placement.pick(servers, position, 1, &[], |_| true);
+        nodes = placement.pick(servers, place, 1, &[], |_| true);
     }
     if nodes.len() == 1 && placement.factor > 1 {
-        let absent = placement.pick(servers, position, 1, &[&nodes[0]], |_| true);
+        let absent = placement.pick(servers, place, 1, &[&nodes[0]], |_| true);
         nodes.extend(absent);
     }
     match nodes.is_empty() {

@@ -360,6 +360,11 @@ impl TableDef {
         self.time_column().filter(|(_, time)| time.ty != PgType::Uuid).map(|(_, time)| time.id)
     }
 
+    /// The number of the chunk time interval that has this time, or 0 for a plain table.
+    pub fn interval_at(&self, time: i64) -> i64 {
+        self.hypertable.as_ref().map_or(0, |hypertable| time.div_euclid(hypertable.slicing.width()))
+    }
+
     pub fn space_column(&self) -> Option<ColumnId> {
         Some(self.hypertable.as_ref()?.space.as_ref()?.column)
     }

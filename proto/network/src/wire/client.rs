@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use prost::Message;
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::data_node::{
     Changed, CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream,
 };
@@ -85,7 +86,7 @@ impl GrpcPublisher {
     /// `INVALID_PARAMETER_VALUE` when the address is not one.
     pub fn new(address: &str, encryption: &Encryption) -> Result<GrpcPublisher> {
         let channel = channel(&endpoint(address, PUBLISHED_WINDOW_BYTES)?, encryption);
-        Ok(GrpcPublisher { client: PublisherClient::new(channel) })
+        Ok(GrpcPublisher { client: PublisherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX) })
     }
 }
 
@@ -95,6 +96,11 @@ impl Publisher for GrpcPublisher {
         let (mut client, answer) = (self.client.clone(), Diversion::default());
         client.fetch(answer.request(convert::fetch_to(request))).await.map_err(retry)?;
         Ok(decoded(answer.messages(), Traffic::default()).boxed())
+    }
+
+    async fn fetch_copy(&self, ticket: u64) -> Result<FrameStream> {
+        let frames = self.client.clone().fetch_copy(v1::Number { value: ticket }).await.map_err(retry)?.into_inner();
+        Ok(frames.map(|frame| Ok(frame.map_err(retry)?.frame)).boxed())
     }
 }
 
@@ -403,6 +409,17 @@ impl NodeReplicas for GrpcNode {
         let mut client = self.copies.clone();
         let call = async { client.import(ReceiverStream::new(receiver)).await.map_err(retry) };
         futures::future::try_join(feeding, call).await.map(drop)
+    }
+
+    async fn publish(&self, request: PublishRequest) -> Result<Publication> {
+        let numbers = self.copies.clone().publish(convert::json_to(&request)).await.map_err(retry)?.into_inner();
+        let mut progress = numbers.map(|number| Ok(number.map_err(retry)?.value)).boxed();
+        let ticket = progress.next().await.ok_or_else(proto::data_node::cut_short)??;
+        Ok(Publication { ticket, progress })
+    }
+
+    async fn copy(&self, request: CopyRequest) -> Result<u64> {
+        Ok(self.copies.clone().copy(convert::json_to(&request)).await.map_err(retry)?.into_inner().value)
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq, sets: SetAccess) -> Result<Digest> {

@@ -17,6 +17,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use hyper::server::conn::http2::Builder;
 use prost::Message;
 use proto::boxed;
+use proto::copies::Publication;
 use proto::data_node::{DataNode, FragmentMessage, FragmentStream};
 use proto::ipc::BatchEncoder;
 use proto::tier::SetAccess;
@@ -298,6 +299,20 @@ impl Service for Adapter<dyn DataNode> {
         empty(self.node.import(ReplicaId(first.replica), frames).await)
     }
 
+    type PublishStream = BoxStream<'static, Result<v1::Number, Status>>;
+
+    async fn publish(&self, request: Request<v1::Json>) -> Reply<Self::PublishStream> {
+        let request = convert::json_from(request.get_ref()).map_err(error::to_status)?;
+        let Publication { ticket, progress } = self.node.publish(request).await.map_err(error::to_status)?;
+        let packed = |number: proto::Result<u64>| Ok(v1::Number { value: number.map_err(error::to_status)? });
+        Ok(Response::new(futures::stream::iter([Ok(ticket)]).chain(progress).map(packed).boxed()))
+    }
+
+    async fn copy(&self, request: Request<v1::Json>) -> Reply<v1::Number> {
+        let request = convert::json_from(request.get_ref()).map_err(error::to_status)?;
+        Ok(Response::new(v1::Number { value: self.node.copy(request).await.map_err(error::to_status)? }))
+    }
+
     async fn digest(&self, request: Request<v1::DigestRequest>) -> Reply<v1::DigestReply> {
         let v1::DigestRequest { replica, snapshot, refers_to_sets } = request.into_inner();
         let sets = if refers_to_sets { SetAccess::Refer } else { SetAccess::Read };
@@ -325,6 +340,15 @@ impl PublisherService for Adapter<dyn Publisher> {
         let request = convert::fetch_from(request.into_inner()).map_err(error::to_status)?;
         let stream = self.node.fetch(request).await.map_err(error::to_status)?;
         Ok(framed::reply(encoded(stream).boxed()))
+    }
+
+    type FetchCopyStream = BoxStream<'static, Result<v1::Frame, Status>>;
+
+    async fn fetch_copy(&self, request: Request<v1::Number>) -> Reply<Self::FetchCopyStream> {
+        let frames = self.node.fetch_copy(request.into_inner().value).await.map_err(error::to_status)?;
+        let packed =
+            |frame: proto::Result<Bytes>| Ok(v1::Frame { replica: 0, frame: frame.map_err(error::to_status)? });
+        Ok(Response::new(frames.map(packed).boxed()))
     }
 }
 

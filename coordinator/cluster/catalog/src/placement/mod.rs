@@ -12,4 +12,4 @@ mod zones;
 pub use loss::{Loss, VACANT};
 pub use replicas::{Placement, is_second_copy};
 pub(crate) use servers::refused;
-pub use zones::crowding;
+pub use zones::{RingPlace, crowding};

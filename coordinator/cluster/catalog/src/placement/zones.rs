@@ -27,12 +27,26 @@ impl Servers {
     }
 }
 
+/// Where in the ring of nodes the replicas of a chunk begin.
+#[derive(Debug, Clone, Copy)]
+pub struct RingPlace {
+    /// That of the first replica.
+    pub position: i64,
+    /// The number of the chunk's time interval.
+    pub interval: i64,
+}
+
+/// For each so many nodes, further replicas have one more place. A lost node is then repaired from more sources, but two losses
+/// at once more often hit the same chunk.
+const NODES_PER_PLACE: usize = 8;
+
 impl Placement {
-    /// Up to `count` nodes for replicas beside those on the `used` nodes. Each is the next from this position among the least crowded.
+    /// Up to `count` nodes for replicas beside those on the `used` nodes. Each is the next from this place among the least crowded.
+    /// In a wide cluster, the replicas after the first begin a few nodes further on, by turns from one interval to the next.
     pub fn pick(
         &self,
         servers: &Servers,
-        position: i64,
+        RingPlace { position, interval }: RingPlace,
         count: usize,
         used: &[&NodeName],
         is_fit: impl Fn(&NodeName) -> bool,
@@ -47,7 +61,12 @@ impl Placement {
         ring.retain(|at| !used.contains(&&self.nodes[*at]) && is_fit(&self.nodes[*at]));
 
         let mut taken = used.iter().map(|node| servers.zone_of(node)).collect::<Vec<_>>();
+        let mut skipped = interval.rem_euclid(self.nodes.len().div_ceil(NODES_PER_PLACE).max(1) as i64) as usize;
         let picked = std::iter::from_fn(|| {
+            if !taken.is_empty() && !ring.is_empty() {
+                let turn = std::mem::take(&mut skipped) % ring.len();
+                ring.rotate_left(turn);
+            }
             let best = ring.iter().copied().min_by_key(|at| crowding(zones[*at], taken.iter().copied()))?;
             ring.retain(|at| *at != best);
             taken.push(zones[best]);
@@ -64,6 +83,10 @@ mod tests {
 
     /// The servers of a new chunk at each position. `zones` has a letter or `-` for each server from 1.
     fn picks(zones: &str, factor: usize, down: &[u64]) -> String {
+        picks_in(0, zones, factor, down)
+    }
+
+    fn picks_in(interval: i64, zones: &str, factor: usize, down: &[u64]) -> String {
         let (mut servers, mut placement) = (Servers::default(), Placement { nodes: Vec::new(), factor });
         for (number, letter) in (1..).zip(zones.chars()) {
             let (nodes, zone) = (vec![node_of_member(number)], (letter != '-').then(|| letter.to_string()));
@@ -72,7 +95,7 @@ mod tests {
         }
         let is_up = |node: &NodeName| down.iter().all(|number| node_of_member(*number) != *node);
         let chunks = (0..zones.len() as i64).map(|position| {
-            let nodes = placement.pick(&servers, position, factor, &[], is_up);
+            let nodes = placement.pick(&servers, RingPlace { position, interval }, factor, &[], is_up);
             nodes.iter().map(|node| &node.as_str()[2..]).collect::<String>()
         });
         chunks.collect::<Vec<_>>().join(" ")
@@ -90,6 +113,13 @@ mod tests {
     fn replicas_go_to_different_zones_and_all_nodes_get_as_many() {
         assert_eq!(picks("aabbcc", 2, &[]), "13 24 35 46 52 61");
         assert_eq!(picks("abccba", 2, &[]), "12 23 36 41 54 65");
+    }
+
+    #[test]
+    fn only_in_a_wide_cluster_the_second_replica_changes_with_the_interval() {
+        assert_eq!(picks_in(1, "--------", 2, &[]), "12 23 34 45 56 67 78 81");
+        assert_eq!(picks_in(1, "---------", 2, &[]), "13 24 35 46 57 68 79 81 92");
+        assert_eq!(picks_in(2, "---------", 2, &[]), "12 23 34 45 56 67 78 89 91");
     }
 
     #[test]

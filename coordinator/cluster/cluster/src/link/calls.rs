@@ -4,6 +4,7 @@ use super::Link;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::StreamExt;
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::health::DiskHealth;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::tier::{ReplicaMove, SetAccess, TierStats};
@@ -224,6 +225,25 @@ impl NodeReplicas for Link {
             .await?;
         self.acknowledged().lock().needs_marker = true;
         Ok(())
+    }
+
+    async fn publish(&self, request: PublishRequest) -> Result<Publication> {
+        let mut ticket = 0;
+        let given = &mut ticket;
+        let progress = self
+            .stream(|node| async move {
+                let publication = node.publish(request).await?;
+                *given = publication.ticket;
+                Ok(publication.progress)
+            })
+            .await?;
+        Ok(Publication { ticket, progress })
+    }
+
+    async fn copy(&self, request: CopyRequest) -> Result<u64> {
+        let bytes = self.call(IMPORT_TIMEOUT, Reaction::Retry, |node| async move { node.copy(request).await }).await?;
+        self.acknowledged().lock().needs_marker = true;
+        Ok(bytes)
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq, sets: SetAccess) -> Result<Digest> {

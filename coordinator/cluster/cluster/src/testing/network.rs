@@ -4,6 +4,7 @@ use crate::NodeConnector;
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::health::DiskHealth;
 use proto::ipc::decode_body;
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
@@ -475,6 +476,14 @@ impl NodeReplicas for FakeNode {
     }
 
     async fn import(&self, _: ReplicaId, _: FrameStream) -> Result<()> {
+        Err(not_modelled())
+    }
+
+    async fn publish(&self, _: PublishRequest) -> Result<Publication> {
+        Err(not_modelled())
+    }
+
+    async fn copy(&self, _: CopyRequest) -> Result<u64> {
         Err(not_modelled())
     }
 

@@ -160,6 +160,10 @@ impl Publisher for MemoryNode {
     async fn fetch(&self, request: FetchRequest) -> Result<FragmentStream> {
         self.0.fetch(&request)
     }
+
+    async fn fetch_copy(&self, _: u64) -> Result<proto::FrameStream> {
+        unreachable!("no query copies a replica")
+    }
 }
 
 #[async_trait]

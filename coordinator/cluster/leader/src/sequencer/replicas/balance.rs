@@ -3,7 +3,7 @@
 //! A replica is removed only when what takes its place is in sync: a node that is thought gone may be back first.
 
 use crate::sequencer::state::Inventory;
-use catalog::{CatalogChange, Placement, ReplicaChange, is_second_copy};
+use catalog::{CatalogChange, Placement, ReplicaChange, RingPlace, is_second_copy};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, NodeName, ReplicaId};
 use std::collections::BTreeSet;
@@ -131,12 +131,15 @@ impl Situation<'_> {
         self.inventory.catalog.servers().crowding(node, staying_nodes(chunk, Some(replica.id)))
     }
 
-    /// The search begins at the node of the first replica, so chunks that lay together do so again.
+    /// The search begins at the node of the first replica, so chunks that lay together do so again. In a wide cluster, the
+    /// chunks of a lost node go to several.
     fn free_node(&self, chunk: &ChunkDef, placement: &Placement, instead_of: Option<ReplicaId>) -> Option<NodeName> {
         let position = placement.nodes.iter().position(|node| *node == chunk.replicas[0].node).unwrap_or(0);
         let used = staying_nodes(chunk, instead_of).collect::<Vec<_>>();
         let is_free = |node: &NodeName| self.up.contains(node) && chunk.replica_on(node).is_none();
-        placement.pick(self.inventory.catalog.servers(), position as i64, 1, &used, is_free).pop()
+        let interval = self.inventory.table_of(chunk).interval_at(chunk.time.start());
+        let place = RingPlace { position: position as i64, interval };
+        placement.pick(self.inventory.catalog.servers(), place, 1, &used, is_free).pop()
     }
 
     pub(super) fn add(&self, chunk: &ChunkDef, node: &NodeName, instead_of: Option<ReplicaId>) -> CatalogChange {

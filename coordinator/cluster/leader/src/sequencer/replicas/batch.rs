@@ -5,28 +5,24 @@
 //! Whoever dies in the middle leaves nothing to clean up: the catalog says that a replica is behind, and its node how far it
 //! has come.
 
+use super::transfer::{Transfers, note};
 use crate::sequencer::Sequencer;
-use crate::sequencer::state::{Barrier, Progress};
+use crate::sequencer::state::Barrier;
 use catalog::{CatalogState, ChunkKey, ReplicaChange, errors};
-use cluster::runtime::{sleep, timeout};
+use cluster::runtime::timeout;
 use cluster::{Link, Snapshot};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use futures::future::join_all;
-use futures::{StreamExt, TryStreamExt};
-use parking_lot::Mutex;
 use proto::failpoint::Bug;
 use proto::metrics::METRICS;
-use proto::tier::SetAccess;
-use proto::{CommitSeq, Error, FrameStream, NodeChunks, NodeControl, NodeReplicas, ReplicaId, Result, SqlState};
+use proto::{CommitSeq, Error, NodeChunks, NodeControl, ReplicaId, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OnceCell, OwnedMutexGuard, Semaphore};
+use tokio::sync::Semaphore;
 
 /// Copies that run at once share the fsyncs of their node.
 const COPIES_MAX: usize = 32;
-/// Only one copy at a time gets past this size, because a large one takes much of the node's memory.
-const SMALL_COPY_BYTES: usize = 128 << 10;
 /// After a round that took less for each `COPIES_MAX` replicas, or was not shorter than the one before, the barriers are tried.
 const SHORT_ROUND: Duration = Duration::from_millis(100);
 /// How long commits wait at a barrier before it is given up. Longer after each try that was in vain, or a slow disk would never
@@ -45,9 +41,7 @@ pub(super) struct Batch<'a> {
     /// chunks have changed.
     held: Option<Arc<Snapshot>>,
     copies: Semaphore,
-    large_copy: Arc<tokio::sync::Mutex<()>>,
-    /// When the copy budget allows the next byte.
-    paid_until: Arc<Mutex<Duration>>,
+    transfers: Transfers,
 }
 
 struct Member {
@@ -77,12 +71,11 @@ impl<'a> Batch<'a> {
         Batch {
             sequencer,
             generation: target.generation(),
+            transfers: Transfers::to(sequencer, target.clone()),
             target,
             members: members.collect(),
             held: None,
             copies: Semaphore::new(COPIES_MAX),
-            large_copy: Arc::default(),
-            paid_until: Arc::new(Mutex::new(sequencer.clock.elapsed())),
         }
     }
 
@@ -237,48 +230,16 @@ impl<'a> Batch<'a> {
             return Ok(until);
         }
         let source = chunk.in_sync().find(|source| nodes.is_sound(source));
-        let frames = match (source, sequencer.hints_for(&catalog, chunk, &member.replica)) {
-            (None, Some(hints)) => sequencer.export_hints(hints, after, until).await?,
+        match (source, sequencer.hints_for(&catalog, chunk, &member.replica)) {
+            (None, Some(hints)) => {
+                let frames = sequencer.export_hints(hints, after, until).await?;
+                self.transfers.relay(frames, member.replica.id, after).await?;
+            }
             _ => {
                 proto::mark!("recovery: a replica catches up from another");
-                let source = source.unwrap_or(chunk.preferred());
-                nodes.link(&source.node)?.export(source.id, after, until, until.epoch(), SetAccess::Refer).await?
+                self.transfers.copy(source.unwrap_or(chunk.preferred()), member.replica.id, after, until).await?;
             }
-        };
-        // It outlives the stream, as the import's memory does.
-        let turn = Arc::new(OnceCell::new());
-        self.target.import(member.replica.id, self.throttled(member, frames, Arc::clone(&turn))).await.map(|()| until)
+        }
+        Ok(until)
     }
-
-    /// Holds a whole copy to the budget, and lets a large one wait for its `turn`.
-    fn throttled(&self, member: &Member, frames: FrameStream, turn: Arc<OnceCell<OwnedMutexGuard<()>>>) -> FrameStream {
-        let (sequencer, id, mut bytes) = (Arc::clone(self.sequencer), member.replica.id, 0);
-        let (large_copy, paid_until) = (Arc::clone(&self.large_copy), Arc::clone(&self.paid_until));
-        let rate = (member.after == CommitSeq::ZERO).then_some(sequencer.options.replicas.copy_bytes_per_second);
-        let frames = frames.and_then(move |frame| {
-            bytes += frame.len();
-            METRICS.replica_bytes.add(frame.len() as u64);
-            note(&sequencer, id, |progress| progress.copied_bytes += frame.len() as u64);
-            let pause = rate.map_or(Duration::ZERO, |rate| {
-                let mut paid_until = paid_until.lock();
-                *paid_until += Duration::from_secs_f64(frame.len() as f64 / rate as f64);
-                paid_until.saturating_sub(sequencer.clock.elapsed())
-            });
-            let large = (bytes > SMALL_COPY_BYTES).then(|| (Arc::clone(&turn), Arc::clone(&large_copy)));
-            async move {
-                if !pause.is_zero() {
-                    sleep(pause).await;
-                }
-                if let Some((turn, large_copy)) = large {
-                    turn.get_or_init(|| large_copy.lock_owned()).await;
-                }
-                Ok(frame)
-            }
-        });
-        frames.boxed()
-    }
-}
-
-fn note(sequencer: &Sequencer, replica: ReplicaId, change: impl FnOnce(&mut Progress)) {
-    change(sequencer.replication.progress.lock().entry(replica).or_default());
 }

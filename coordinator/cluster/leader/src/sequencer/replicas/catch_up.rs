@@ -2,10 +2,13 @@
 
 use super::batch::Batch;
 use crate::sequencer::Sequencer;
+use cluster::Link;
 use definitions::{ChunkDef, Replica, ReplicaState};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use proto::{CommitSeq, NodeName};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const BATCH_REPLICAS_MAX: usize = 256;
@@ -32,18 +35,28 @@ impl Lack {
 }
 
 impl Sequencer {
-    /// The nodes take turns, with one batch each.
+    /// All nodes catch up side by side, each with one batch after the other.
     pub(super) async fn catch_up_all(self: Arc<Self>, lack: Lack) {
-        let mut has_more = true;
-        while std::mem::take(&mut has_more) && self.check().is_ok() {
-            for (node, mut due) in self.due(lack) {
-                let Ok(target) = self.nodes.link(&node) else { continue };
-                let count = self.batch_length(&due[..due.len().min(BATCH_REPLICAS_MAX)]).await;
-                has_more |= count < due.len();
-                due.truncate(count);
-                Batch::new(&self, target, due).run().await;
+        let (mut batches, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        while self.check().is_ok() {
+            for (node, due) in self.due(lack) {
+                if let Ok(target) = self.nodes.link(&node)
+                    && busy.insert(node)
+                {
+                    batches.push(Arc::clone(&self).run_batch(target, due));
+                }
             }
+            let Some(node) = batches.next().await else { return };
+            busy.remove(&node);
         }
+    }
+
+    /// Brings the first of these replicas in sync. Returns their node.
+    async fn run_batch(self: Arc<Self>, target: Link, mut due: Due) -> NodeName {
+        let node = target.name().clone();
+        due.truncate(self.batch_length(&due[..due.len().min(BATCH_REPLICAS_MAX)]).await);
+        Batch::new(&self, target, due).run().await;
+        node
     }
 
     /// For each node: chunks with the fewest replicas in sync first, and of these the newest.

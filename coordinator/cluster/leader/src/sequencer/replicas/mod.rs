@@ -15,8 +15,7 @@
 //! - A replica gets in sync only while no commit on its chunk is under way.
 //! - A statement reads replicas that are in sync in a catalog that is no older than its snapshot.
 //!
-//! Copies go through the leader and not from node to node. That costs a hop; in return a node's certificate opens no other
-//! node's rows, and throttle and progress are in one place.
+//! The bytes of a copy go from node to node (`transfer`). Its barriers, its marker and its commit stay on the leader.
 
 mod balance;
 mod batch;
@@ -30,6 +29,7 @@ mod revival;
 mod scrub;
 mod stale;
 mod status;
+mod transfer;
 mod upkeep;
 
 pub(crate) use hints::CommitHints;

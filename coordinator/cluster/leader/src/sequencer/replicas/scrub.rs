@@ -11,12 +11,13 @@ use cluster::admin::Verified;
 use cluster::runtime::sleep;
 use futures::future::join_all;
 use proto::tier::SetAccess;
-use proto::{ChunkId, NodeReplicas};
+use proto::{ChunkId, NodeName, NodeReplicas};
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// On average, of each replica.
+/// On average, of each node.
 const SCRUB_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// A set is read once in so many intervals, which is 90 days by default.
 const SET_INTERVALS: f64 = 90.0 / 7.0;
@@ -63,15 +64,34 @@ impl Sequencer {
     /// Each chunk has its moment in the interval, so that nobody needs to remember how far the scrub has come.
     pub(super) async fn scrub(self: Arc<Self>, since_last_us: Range<i64>) {
         let interval = self.options.replicas.scrub_interval;
-        for id in self.chunks_due(since_last_us.clone(), interval) {
+        let due = self.chunks_due(since_last_us.clone(), interval);
+        join_all(self.by_node(due).into_values().map(|chunks| self.compare_all(chunks))).await;
+        let interval = Duration::try_from_secs_f64(interval.as_secs_f64() * SET_INTERVALS).unwrap_or(Duration::MAX);
+        let due = self.chunks_due(since_last_us, interval);
+        join_all(self.by_node(due).into_values().map(|chunks| self.read_sets(chunks))).await;
+    }
+
+    /// Each node works through the chunks that prefer it, beside the others.
+    fn by_node(&self, chunks: Vec<ChunkId>) -> BTreeMap<NodeName, Vec<ChunkId>> {
+        let (catalog, mut by_node) = (self.catalog(), BTreeMap::<_, Vec<_>>::new());
+        for chunk in chunks.into_iter().filter_map(|id| catalog.chunk_by_id(id)) {
+            by_node.entry(chunk.preferred().node.clone()).or_default().push(chunk.id);
+        }
+        by_node
+    }
+
+    async fn compare_all(&self, chunks: Vec<ChunkId>) {
+        for id in chunks {
             let Some(chunk) = self.catalog().chunk_by_id(id).cloned() else { continue };
             self.compare_replicas(ChunkKey::of(&chunk), SetAccess::Refer).await;
+            // A node also reads for the chunks that prefer others, so it rests for all replicas of its own.
             let stats = self.nodes.stats(vec![&chunk]).await;
-            let bytes = stats.values().map(|stats| stats.disk_bytes - stats.bucket_bytes).max();
-            rest_after(bytes).await;
+            rest_after(stats.values().map(|stats| stats.disk_bytes - stats.bucket_bytes).sum()).await;
         }
-        let interval = Duration::try_from_secs_f64(interval.as_secs_f64() * SET_INTERVALS).unwrap_or(Duration::MAX);
-        for id in self.chunks_due(since_last_us, interval) {
+    }
+
+    async fn read_sets(&self, chunks: Vec<ChunkId>) {
+        for id in chunks {
             self.read_set(id).await;
         }
     }
@@ -93,13 +113,13 @@ impl Sequencer {
             tracing::warn!(chunk = %id, %error, "the scrub could not read a tiered chunk");
         }
         drop(snapshot);
-        let bytes = self.nodes.stats(vec![&chunk]).await.get(&replica.id).map(|stats| stats.disk_bytes);
+        let bytes = self.nodes.stats(vec![&chunk]).await.get(&replica.id).map_or(0, |stats| stats.disk_bytes);
         rest_after(bytes).await;
     }
 }
 
-async fn rest_after(read_bytes: Option<u64>) {
-    sleep(Duration::from_secs_f64(read_bytes.unwrap_or(0) as f64 / SCRUB_BYTES_PER_SECOND)).await;
+async fn rest_after(read_bytes: u64) {
+    sleep(Duration::from_secs_f64(read_bytes as f64 / SCRUB_BYTES_PER_SECOND)).await;
 }
 
 /// The phases that pass in this time, if all of them pass once in each interval.

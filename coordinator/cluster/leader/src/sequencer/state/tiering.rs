@@ -88,9 +88,10 @@ impl Moves {
         }
     }
 
-    /// The next move, and how long it is until that is due. Chunks on their way back come first, because a statement waits.
-    pub(crate) fn next(&self, now: Duration) -> Option<(Duration, PendingMove)> {
-        let timed = self.pending.values().map(|pending| {
+    /// The next move of a chunk that `is_free`, and how long it is until that is due. Chunks on their way back come first, because
+    /// a statement waits.
+    pub(crate) fn next(&self, now: Duration, is_free: impl Fn(ChunkKey) -> bool) -> Option<(Duration, PendingMove)> {
+        let timed = self.pending.values().filter(|pending| is_free(pending.chunk)).map(|pending| {
             let shared = pending.unused.map_or(Duration::ZERO, |_| self.uploads_retry_at);
             (pending.retry_at.max(shared).saturating_sub(now), pending)
         });

@@ -1,4 +1,4 @@
-//! Brings the replicas of one chunk after the other to their goal. Each try begins with what the catalog, the bucket and the nodes
+//! Brings the replicas of chunks to their goals. Each try begins with what the catalog, the bucket and the nodes
 //! say, so whoever dies in the middle leaves nothing to clean up but a set that the catalog lists.
 //!
 //! Doubtful cases
@@ -12,11 +12,14 @@ use crate::sequencer::state::PendingMove;
 use catalog::{ChunkKey, ChunkMove, errors};
 use cluster::Link;
 use cluster::errors::{refused, wrong_answer};
-use cluster::runtime::timeout;
+use cluster::runtime::{sleep, timeout};
 use definitions::{ChunkDef, ChunkTier, Replica};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use proto::failpoint::Bug;
 use proto::tier::{Goal, MoveStep, ObjectSet, Place, ReplicaMove, Tier};
-use proto::{CommitSeq, NodeChunks, NodeReplicas, ReplicaId, Result, Rng, SqlState};
+use proto::{ChunkId, CommitSeq, Error, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, Rng, SqlState};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,27 +31,46 @@ const STEP_TIMEOUT_MAX: Duration = Duration::from_hours(23);
 const FORMER_SETS_MAX: usize = 8;
 
 impl Sequencer {
-    /// Returns how long it is until there may be more to do.
+    /// Chunks on different nodes move side by side, so each node keeps to its budget. Returns how long it is until there may be
+    /// more to do.
     pub(super) async fn move_chunks(self: Arc<Self>, rng: Arc<dyn Rng>) -> Duration {
-        let interval = self.options.check_interval;
+        let (interval, mut moves) = (self.options.check_interval, FuturesUnordered::new());
+        let mut under_way = BTreeMap::<ChunkId, Vec<NodeName>>::new();
         while self.check().is_ok() {
-            let Some((pause, mut pending)) = self.moves().next(self.clock.elapsed()) else { break };
-            if !pause.is_zero() {
-                return pause.min(interval);
+            let (catalog, busy) = (self.catalog(), under_way.values().flatten().cloned().collect::<BTreeSet<_>>());
+            let nodes_of = |key| catalog.chunk(key).into_iter().flat_map(|chunk| &chunk.replicas).map(|it| &it.node);
+            let is_free =
+                |key: ChunkKey| !under_way.contains_key(&key.id) && !nodes_of(key).any(|it| busy.contains(it));
+            let next = self.moves().next(self.clock.elapsed(), is_free);
+            let pause = next.as_ref().map_or(interval, |(pause, _)| interval.min(*pause));
+            if let Some((Duration::ZERO, pending)) = next {
+                under_way.insert(pending.chunk.id, nodes_of(pending.chunk).cloned().collect());
+                moves.push(Arc::clone(&self).move_chunk(pending, Arc::clone(&rng)));
+                continue;
             }
-            let outcome = self.try_move(&mut pending, rng.as_ref()).await;
-            if !matches!(outcome, Ok(true)) {
-                proto::mark!("retry: a chunk has not reached its goal in the tier");
-                tracing::debug!(chunk = %pending.chunk.id, ?outcome, "a chunk has not reached its goal");
-                let error = outcome
-                    .err()
-                    .filter(|error| ![SqlState::OBJECT_IN_USE, SqlState::SERIALIZATION_FAILURE].contains(&error.code));
-                self.moves().postpone(pending, error, self.clock.elapsed(), interval);
-                // A try may fail without ever waiting, and thousands of chunks may be due.
-                return Duration::from_millis(1);
+            match timeout(pause, moves.next()).await {
+                Ok(Some(ended)) => drop(under_way.remove(&ended)),
+                Ok(None) => return pause,
+                Err(_) => {}
             }
         }
         interval
+    }
+
+    /// Tries once. Returns the chunk.
+    async fn move_chunk(self: Arc<Self>, mut pending: PendingMove, rng: Arc<dyn Rng>) -> ChunkId {
+        let (chunk, outcome) = (pending.chunk.id, self.try_move(&mut pending, rng.as_ref()).await);
+        if !matches!(outcome, Ok(true)) {
+            proto::mark!("retry: a chunk has not reached its goal in the tier");
+            tracing::debug!(%chunk, ?outcome, "a chunk has not reached its goal");
+            let is_lasting =
+                |error: &Error| ![SqlState::OBJECT_IN_USE, SqlState::SERIALIZATION_FAILURE].contains(&error.code);
+            let error = outcome.err().filter(is_lasting);
+            self.moves().postpone(pending, error, self.clock.elapsed(), self.options.check_interval);
+            // A try may fail without ever waiting, and thousands of chunks may be due.
+            sleep(Duration::from_millis(1)).await;
+        }
+        chunk
     }
 
     /// Whether the goal is settled. `false`: a replica is not available.
