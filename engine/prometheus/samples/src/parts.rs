@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
 
 const BATCH_BYTES: usize = 256 << 10;
+/// A series with fewer samples is mostly labels, which are much like those of its neighbours.
+const SHORT_SERIES_SAMPLES: usize = 32;
+/// A batch is compressed if it has so many short series, and nothing else.
+const PACKED_SERIES_MIN: usize = 16;
 
 /// Label sets are in their encoded form.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +38,8 @@ pub enum Part {
     Histograms { labels: String, samples: Vec<(i64, Vec<u8>)> },
     /// A row of a measurement lacked a field. If only the last rows were listed, earlier ones may have further items.
     Gap,
+    /// Other parts, one after the other and compressed. [`read_parts`] gives those instead.
+    Packed(Vec<u8>),
 }
 
 impl Part {
@@ -65,24 +71,48 @@ impl<I: Iterator<Item = Part>> Iterator for PartWriter<I> {
     type Item = RecordBatch;
 
     fn next(&mut self) -> Option<RecordBatch> {
-        let (mut column, mut bytes) = (BinaryBuilder::with_capacity(0, 0), Vec::new());
+        let (mut column, mut bytes, mut are_short) = (BinaryBuilder::with_capacity(0, 0), Vec::new(), true);
         while column.values_slice().len() < BATCH_BYTES
             && let Some(part) = self.0.next()
         {
-            bytes.clear();
-            bytes = postcard::to_extend(&part, bytes).expect("numbers and strings always encode");
+            are_short &= matches!(&part, Part::Samples { values, .. } if values.len() < SHORT_SERIES_SAMPLES);
+            bytes = encoded(&part, bytes);
             column.append_value(&bytes);
+        }
+        if are_short && column.len() >= PACKED_SERIES_MIN {
+            let packed = zstd::bulk::compress(column.finish().values(), 1).expect("bytes in memory always compress");
+            column.append_value(encoded(&Part::Packed(packed), bytes));
         }
         let column = (!column.is_empty()).then(|| Arc::new(column.finish()) as ArrayRef)?;
         Some(RecordBatch::try_new(parts_schema(), vec![column]).expect("the column has the schema's type"))
     }
 }
 
+fn encoded(part: &Part, mut buffer: Vec<u8>) -> Vec<u8> {
+    buffer.clear();
+    postcard::to_extend(part, buffer).expect("numbers and strings always encode")
+}
+
 /// # Errors
 /// The batch was not made by a [`PartWriter`].
 pub fn read_parts(batch: &RecordBatch) -> Result<Vec<Part>> {
     let column = batch.columns().first().and_then(|column| column.as_binary_opt::<i32>()).ok_or_else(malformed)?;
-    column.iter().map(|bytes| postcard::from_bytes(bytes.unwrap_or_default()).map_err(|_| malformed())).collect()
+    let mut parts = Vec::with_capacity(column.iter().len());
+    for bytes in column {
+        match postcard::from_bytes(bytes.unwrap_or_default()).map_err(|_| malformed())? {
+            Part::Packed(packed) => {
+                let unpacked = zstd::decode_all(&packed[..]).map_err(|_| malformed())?;
+                let mut rest = &unpacked[..];
+                while !rest.is_empty() {
+                    let part;
+                    (part, rest) = postcard::take_from_bytes(rest).map_err(|_| malformed())?;
+                    parts.push(part);
+                }
+            }
+            part => parts.push(part),
+        }
+    }
+    Ok(parts)
 }
 
 /// Cuts a list into pieces that each fit into a message.
