@@ -8,10 +8,13 @@
 //! - A process is under test unless it begins with [`off_by_default`], as the binary does. So no test needs any set-up, and none
 //!   depends on the tests that ran before it.
 
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 /// It is `lowered` or `usual`. Either puts the binary under test.
 pub const VARIABLE: &str = "SERIATIM_TEST_THRESHOLDS";
+
+/// With any value, it turns [`groups_every_write`] on.
+pub const GROUPS_VARIABLE: &str = "SERIATIM_TEST_GROUPS";
 
 static MODE: OnceLock<Mode> = OnceLock::new();
 
@@ -45,6 +48,12 @@ pub fn off_by_default() {
 
 pub fn is_on() -> bool {
     mode() != Mode::Off
+}
+
+/// Whether a write commits as a group even if it is the only member. A test has too few sessions to form groups otherwise.
+pub fn groups_every_write() -> bool {
+    static IS_ASKED: LazyLock<bool> = LazyLock::new(|| std::env::var_os(GROUPS_VARIABLE).is_some());
+    is_on() && *IS_ASKED
 }
 
 /// The value of [`VARIABLE`] that gives a server the thresholds of this process.

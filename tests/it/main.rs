@@ -15,6 +15,7 @@
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
 //! - `SERIATIM_TEST_THRESHOLDS=usual`: the tests and their servers use the thresholds of production, instead of `lowered` ones.
+//! - `SERIATIM_TEST_GROUPS=1`: the servers commit each write as a group if they can, even one that has no company.
 //! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
 //! - `SERIATIM_SOAK_TABLES`, `SERIATIM_SOAK_WEEKS`, `SERIATIM_SOAK_CHUNKS`: the sizes of `soak`.
 //! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.

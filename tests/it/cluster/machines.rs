@@ -54,9 +54,15 @@ impl Machines {
 
     /// Three servers on loopback that have formed a cluster, and their machines with the leader's first.
     pub async fn three(flags: &[&str]) -> (Machines, [usize; FOUNDERS]) {
+        Machines::three_with(flags, &[]).await
+    }
+
+    /// As `three`. Only the first machine gets the `environment`.
+    pub async fn three_with(flags: &[&str], environment: &[(&str, &str)]) -> (Machines, [usize; FOUNDERS]) {
         // A busy machine must not cause an election.
         let mut machines = Machines::on_loopback(&[&["--election-timeout", "1500ms"][..], flags].concat());
-        (0..FOUNDERS).for_each(|machine| machines.start(machine));
+        machines.start_with(0, environment);
+        (1..FOUNDERS).for_each(|machine| machines.start(machine));
         for machine in 0..FOUNDERS {
             machines.until(machine, Machines::THREE_UP).await;
         }

@@ -56,9 +56,10 @@ fn interleavings_on_postgres() {
 }
 
 /// The leader is the last server. They have stopped on return, because a panic would print their logs, which say little about a wrong
-/// result.
+/// result. One server commits its writes as groups.
 async fn on_three_servers<T>(work: impl FnOnce(Vec<Server>) -> T) -> T {
-    let (machines, [leader, here, there]) = Machines::three(&["--trust"]).await;
+    let (machines, [leader, here, there]) =
+        Machines::three_with(&["--trust"], &[(proto::test_mode::GROUPS_VARIABLE, "1")]).await;
     work([here, there, leader].map(|machine| Server::from(machines.sql_addr(machine))).to_vec())
 }
 

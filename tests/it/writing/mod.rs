@@ -2,6 +2,7 @@
 
 pub mod computed_keys;
 pub mod foreign_keys;
+mod groups;
 pub mod hot_rows;
 pub mod keyed_writes;
 pub mod locks;

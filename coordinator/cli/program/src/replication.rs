@@ -6,7 +6,7 @@ use std::time::Duration;
 
 #[derive(clap::Args)]
 pub struct Replication {
-    /// How fast whole chunks are copied to another data node
+    /// How fast each data node sends and receives copies of whole chunks
     #[arg(long, default_value_t = 64, env = "SERIATIM_COPY_MIB_PER_SECOND", value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     copy_mib_per_second: u32,
 

@@ -58,6 +58,7 @@ impl Cluster {
             true => catalog.nodes().count(),
             false => catalog.nodes().take(2).count(),
         };
+        let members_min = if proto::test_mode::groups_every_write() { 1 } else { members_min };
         catalog.allows(Gate::Groups).then_some(Reach { nodes_count, members_min })
     }
 }
