@@ -50,6 +50,7 @@ pub mod shortcut;
 pub mod shuffle;
 pub mod shutdown;
 pub mod slots;
+pub mod sql_port;
 mod sql_state;
 pub mod statistics;
 pub mod test_mode;

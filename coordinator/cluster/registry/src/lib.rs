@@ -22,6 +22,7 @@ pub use sessions::{Activity, ActivityDetails, ListedTls, OpenSession, Presence};
 use gateway::Cluster;
 use parking_lot::Mutex;
 use proto::Error;
+use proto::sql_port::SqlPort;
 use service::Cancels;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -31,6 +32,7 @@ use tokio::task::JoinSet;
 /// The open sessions of one server, and the lease that they use. It lives as long as the process.
 pub struct SessionRegistry {
     server: u64,
+    pub port: SqlPort,
     cancels: Arc<Cancels>,
     /// That of the latest lease, which may have ended.
     cluster: watch::Sender<Option<Arc<Cluster>>>,
@@ -46,10 +48,11 @@ pub struct SessionRegistry {
 
 impl SessionRegistry {
     /// From now on, the pids that `cancels` gives out contain the number `server`.
-    pub fn new(server: u64, cancels: Arc<Cancels>) -> Arc<SessionRegistry> {
+    pub fn new(server: u64, port: SqlPort, cancels: Arc<Cancels>) -> Arc<SessionRegistry> {
         cancels.set_server(server);
         Arc::new(SessionRegistry {
             server,
+            port,
             cancels,
             cluster: watch::Sender::new(None),
             refusal: OnceLock::new(),

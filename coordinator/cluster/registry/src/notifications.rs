@@ -325,11 +325,12 @@ mod tests {
     use super::*;
     use leader::lease::testing::World;
     use proto::SystemRng;
+    use proto::sql_port::SqlPort;
     use service::Cancels;
 
     async fn registry() -> (World, Arc<SessionRegistry>) {
         let (world, cluster, _) = World::with_table(1).await;
-        let registry = SessionRegistry::new(1, Cancels::new(Arc::new(SystemRng)));
+        let registry = SessionRegistry::new(1, SqlPort::default(), Cancels::new(Arc::new(SystemRng)));
         registry.attach(cluster).await.unwrap();
         (world, registry)
     }

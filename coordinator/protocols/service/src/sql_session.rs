@@ -65,6 +65,11 @@ pub trait Connector: Send + Sync + 'static {
         })
     }
 
+    /// That of [`proto::sql_port`]. Anybody may learn it.
+    fn token(&self) -> u64 {
+        0
+    }
+
     /// How this client proves who it is. Asked before anything about the role may be told: for an unknown role return
     /// `Scram { verifier: Verifier::mock(..), known: false }`.
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication;

@@ -225,7 +225,7 @@ impl Server {
         }
     }
 
-    /// From the first byte to an open session. `None` when the client only wanted to cancel another one's statement.
+    /// From the first byte to an open session. `None` when the client only wanted the token, or to cancel a statement.
     async fn arrive(
         &self,
         inlet: &mut Inlet,
@@ -258,6 +258,10 @@ impl Server {
                 self.options.cancels.request(pid, &secret);
                 self.front.forward_cancel(pid, &secret).await;
                 return Ok(None);
+            }
+            Opening::TokenRequest => {
+                outlet.output().extend_from_slice(&self.front.token().to_be_bytes());
+                return outlet.flush().await.map(|()| None);
             }
         };
         let seat = Arc::clone(&self.seats)

@@ -12,6 +12,7 @@ use pgwire::messages::startup::{
     Authentication as AuthenticationMessage, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
 };
 use proto::Origin;
+use proto::sql_port::TOKEN_REQUEST;
 use proto::{Error, Rng, SqlState};
 use service::login::check_same_role;
 use service::scram::Exchange;
@@ -36,6 +37,7 @@ const NAME_BYTES_MAX: usize = 63;
 pub(super) enum Opening {
     Session(Greeting),
     Cancel { pid: i32, secret: Bytes },
+    TokenRequest,
 }
 
 /// A start-up packet, understood.
@@ -57,6 +59,7 @@ pub(super) async fn open(inlet: &mut Inlet, outlet: &mut Outlet) -> Result<Openi
             let pid = packet.i32().map_err(|_| End::Gone)?;
             Ok(Opening::Cancel { pid, secret: packet.0 })
         }
+        TOKEN_REQUEST => Ok(Opening::TokenRequest),
         version => greet(version, packet, outlet).map(Opening::Session),
     }
 }

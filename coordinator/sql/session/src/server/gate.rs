@@ -43,6 +43,10 @@ impl Connector for Gate {
         self.server.authentication(user, database, origin)
     }
 
+    fn token(&self) -> u64 {
+        self.server.token()
+    }
+
     fn role_oid(&self, user: &str) -> Option<u32> {
         self.server.role_oid(user)
     }

@@ -11,6 +11,7 @@ use gateway::Cluster;
 use parking_lot::Mutex;
 use planner::Engine;
 use proto::Origin;
+use proto::sql_port::SqlPort;
 use proto::{Clock, Result, Rng, SqlState};
 use registry::{SessionRegistry, Signal};
 use service::access::Claim;
@@ -37,11 +38,11 @@ impl SqlServer {
         cancels: Arc<Cancels>,
         options: SqlServerOptions,
     ) -> SqlServer {
-        let started_us = clock.now_us();
+        let (started_us, port) = (clock.now_us(), SqlPort { number: options.port, token: rng.next_u64() });
         SqlServer {
             statements: Arc::default(),
             shared: Arc::new(ServerState {
-                registry: SessionRegistry::new(options.server, Arc::clone(&cancels)),
+                registry: SessionRegistry::new(options.server, port, Arc::clone(&cancels)),
                 engine,
                 statistics: Arc::new(StatementStatistics::new(Arc::clone(&clock))),
                 clock,
@@ -86,6 +87,10 @@ impl Connector for SqlServer {
                     self.shared.registry.signal(&cluster, pid, Signal::CancelRequest { secret: secret.to_vec() }).await;
             }
         })
+    }
+
+    fn token(&self) -> u64 {
+        self.shared.registry.port.token
     }
 
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
