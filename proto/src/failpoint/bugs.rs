@@ -200,6 +200,7 @@ bugs! {
         HistoryByOwnClock (Clocks, Delays),
         HistoryFillsDisk (History, Delays),
         ChangedChunkNotBackedUp (Backups, Delays),
+        BackupWorkerReadsPresent (Backups, Delays),
         NewLeaderForgetsHolds (Backups, Leaders) (Slots, Leaders),
         WindowAboveOpenCommit (Slots, Delays),
         WindowIgnoresHorizon (Slots, Delays),

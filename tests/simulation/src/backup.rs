@@ -77,12 +77,17 @@ pub async fn run(session: &Session, cluster: &Arc<Cluster>) -> Result<()> {
     let period =
         if former.layers.is_empty() { None } else { period(world, cluster, former.snapshot, snapshot).await? };
     let dropped = period.as_ref().map(|period| period.dropped_chunks().unwrap()).unwrap_or_default();
+    // Every other chunk is read by a worker, which joins after more commits.
+    let shared = txn.share_backup("postgres", txn.id().number)?;
+    sleep_ms(0..60).await;
+    let mut worker = cluster.join_backup(&shared).await?;
     let (mut backup, mut horizon) = (Backup { snapshot, moment, ..Backup::default() }, CommitSeq::ZERO);
     for chunk in catalog.all_chunks().cloned().chain(dropped).collect::<Vec<_>>() {
         let mut layers = former.layers.remove(&chunk.id).unwrap_or_default();
         if layers.is_empty() || !unchanged.contains(&chunk.id) {
             let after = if layers.is_empty() { CommitSeq::ZERO } else { former.snapshot };
-            let frames = export(session, &mut txn, &chunk, after).await?;
+            let reader = if chunk.id.0.is_multiple_of(2) { &mut txn } else { &mut worker };
+            let frames = export(session, reader, &chunk, after).await?;
             let head = ExportHead::of(&frames[0]).unwrap();
             if head.after == CommitSeq::ZERO {
                 layers.clear();

@@ -38,6 +38,8 @@ pub enum Gate {
     Groups,
     /// Data nodes copy replicas from each other.
     DirectCopies,
+    /// Servers share the work of a backup or a restore, and tell each other their SQL ports.
+    BackupWorkers,
 }
 
 impl Gate {
@@ -56,7 +58,8 @@ impl Gate {
             | Gate::StoppedWorkers
             | Gate::RevertMarks
             | Gate::Groups
-            | Gate::DirectCopies => 26,
+            | Gate::DirectCopies
+            | Gate::BackupWorkers => 26,
         }
     }
 }

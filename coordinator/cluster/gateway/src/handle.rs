@@ -202,6 +202,9 @@ pub trait BackupDestination: Debug + Send + Sync {
 
     /// Makes one backup, and removes old ones. A dropped future stops it.
     fn write<'a>(&'a self, cluster: Arc<Cluster>, job: &'a Job, policy: &'a BackupPolicy) -> BoxFuture<'a, Result<()>>;
+
+    /// Takes an order from the `write` of another server, and answers well within a second.
+    fn answer(&self, cluster: Arc<Cluster>, order: String) -> BoxFuture<'_, Result<String>>;
 }
 
 /// Links the leases that one server has, one after the other.

@@ -28,7 +28,10 @@ mod staging;
 mod transaction;
 pub mod voting;
 
-pub use backup::{CatalogBackup, ChunksFromBackup, PartialRestore, SegmentRestore, decode_period, encode_period};
+pub use backup::{
+    BackupServers, CatalogBackup, ChunksFromBackup, PartialRestore, RestoreServers, SegmentRestore, SqlAddress,
+    decode_period, encode_period, servers_of,
+};
 pub use handle::{BackupDestination, Cluster, Succession};
 pub use locks::{Locks, RowName, RowTurn};
 pub use slots::{OwnedSlot, Window};

@@ -5,6 +5,7 @@
 
 use crate::{Activity, OpenSession, SessionRegistry};
 use gateway::Cluster;
+use proto::sql_port::SqlPort;
 use proto::{Error, Result, SqlState, boxed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,7 @@ enum Question {
     Owner { pid: i32 },
     Signal { pid: i32, signal: Signal },
     Samples { count: usize },
+    SqlPort,
 }
 
 /// What the servers have replied.
@@ -105,6 +107,16 @@ impl SessionRegistry {
         Ok(self.ask::<Vec<Value>>(cluster, None, Question::Samples { count }).await?.value.concat())
     }
 
+    /// Those of the other servers that can work on a backup or a restore, by their numbers. A silent server is left out.
+    #[boxed]
+    pub async fn worker_ports(&self, cluster: &Cluster) -> Result<BTreeMap<u64, SqlPort>> {
+        if !cluster.has_backup_workers() {
+            return Ok(BTreeMap::new());
+        }
+        let ports = self.ask::<(u64, SqlPort)>(cluster, None, Question::SqlPort).await?.value;
+        Ok(ports.into_iter().filter(|(server, _)| *server != self.server).collect())
+    }
+
     /// Asks one server, or all of them.
     async fn ask<T: DeserializeOwned>(
         &self,
@@ -131,8 +143,11 @@ impl SessionRegistry {
 
     pub(crate) async fn reply(self: Arc<Self>, cluster: Arc<Cluster>, id: u64, question: String) {
         let replied = async {
-            let answer = self.answer(&cluster, decoded(&question)?).await?;
-            cluster.reply(id, answer.to_string()).await
+            let answer = match cluster.answer_backup_order(&question).await {
+                Some(answer) => answer,
+                None => self.answer(&cluster, decoded(&question)?).await?.to_string(),
+            };
+            cluster.reply(id, answer).await
         };
         if let Err(error) = replied.await {
             tracing::debug!(%error, "another server gets no reply");
@@ -154,6 +169,7 @@ impl SessionRegistry {
                 Value::Null
             }
             Question::Samples { count } => SAMPLES.latest(count, self.server).into(),
+            Question::SqlPort => json!((self.server, self.port)),
             Question::Owner { pid } => json!(self.with_session(pid, |session| session.role_name(cluster))),
             Question::Signal { pid, signal: Signal::Cancel } => json!(self.cancels.cancel_backend(pid)),
             Question::Signal { pid, signal: Signal::Terminate } => json!(self.cancels.terminate_backend(pid)),

@@ -1,9 +1,11 @@
-//! `seriatim backup`: one backup over a connection, which begins again if that is lost.
+//! `seriatim backup`: one backup, which begins again if the connection that the user has named is lost.
 
 use super::base::Reading;
+use super::crew::Helpers;
 use super::rescue::last_attempt;
 use super::source::{SnapshotReader, code_of};
-use super::write::{self, Plan, unless_stopped};
+use super::waiting::unless_stopped;
+use super::write::{self, Plan};
 use super::{Backup, prune, verify};
 use anyhow::Context;
 use proto::SqlState;
@@ -34,6 +36,7 @@ pub async fn run(
         base,
         skip_unavailable: args.skip_unavailable,
         hold: None,
+        helpers: Helpers::Sessions(Box::new(args.login.clone())),
     };
     let mut source = SnapshotReader::connect(&args.login, &args.as_of).await?;
     let (stop, mut restarts_count) = (stop_on_signals()?, 0);

@@ -47,7 +47,8 @@ impl Key {
         Ok(Key(secret.into()))
     }
 
-    fn fingerprint(&self) -> Vec<u8> {
+    /// It tells keys apart, and is no secret.
+    pub fn fingerprint(&self) -> Vec<u8> {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), b"seriatim backup key fingerprint");
         tag.as_ref()[..FINGERPRINT_BYTES].to_vec()
     }

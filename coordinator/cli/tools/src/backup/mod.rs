@@ -8,15 +8,21 @@
 //! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups, and `purge`
 //! the rows that only those had.
 //!
+//! The chunks of a backup are written by a `worker` for each server, which `crew` deals them to. A command reaches the other
+//! servers as `peers`. A policy has a `delegate` for each, which drives a worker that is `hosted` there.
+//!
 //! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
 //! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows ·
 //! `groups` says which files are handled at once · `tiering` sends restored chunks back to the tier ·
 //! `clusters` tells apart the backups of several clusters · `chunks` asks for those that an existing table lacks ·
-//! `stale` finds the finished rows of aggregates that are out of date · `rescue` orders the backups with `--as-of`.
+//! `stale` finds the finished rows of aggregates that are out of date · `rescue` orders the backups with `--as-of` ·
+//! `waiting` has the limits of waits.
 //!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
 //! - A backup has the rows of tiered chunks too, and needs no object of the tier.
+//! - All workers of a backup read one snapshot, and one writer adds the manifest after them.
+//! - No key and no password travels between servers.
 //! - No clock decides which backup is the newest.
 //! - All backups of a repository have the same key, or none.
 
@@ -24,13 +30,17 @@ mod base;
 mod chunks;
 mod clusters;
 mod command;
+mod crew;
+mod delegate;
 mod gaps;
 mod groups;
+mod hosted;
 mod key;
 mod layer;
 mod manifest;
 mod moment;
 mod past;
+mod peers;
 mod prune;
 mod purge;
 mod repository;
@@ -44,6 +54,8 @@ mod source;
 mod stale;
 mod tiering;
 mod verify;
+mod waiting;
+mod worker;
 mod write;
 
 pub use command::run as write;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! backups/<time in microseconds>-<generation>-<snapshot>-<cluster>-<id>.json.gz    a `Manifest`
-//! chunks/<cluster>/<chunk>-<after>-<until>-<id>                                    a layer, written by the backup with this id
+//! chunks/<cluster>/<chunk>-<after>-<until>-<id>                                    a layer, written by the worker with this id
 //! running/<cluster>/<id>                                                           empty; see `prune`
 //! ```
 //!
@@ -77,6 +77,14 @@ impl Repository {
     pub async fn files(&self, folder: &str) -> anyhow::Result<BTreeMap<String, u64>> {
         let files = self.store.list(Some(&Path::from(folder)));
         Ok(files.map_ok(|file| (file.location.to_string(), file.size)).try_collect().await?)
+    }
+
+    pub async fn has(&self, path: &str) -> anyhow::Result<bool> {
+        match self.store.head(&Path::from(path)).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// All backups, the oldest first.

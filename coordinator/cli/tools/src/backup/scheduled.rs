@@ -1,19 +1,24 @@
 //! The backups that the leader makes for a backup policy. Each policy has a repository of its own below `--backup-to`.
+//! The other servers write the layers of their own chunks there, if they have the same destination and key.
 //!
 //! A frequent policy has a hold on the snapshot of its last backup. Without it, the nodes would forget which rows were removed
 //! since, so that the next backup would write their chunks whole and have no `past`.
 
 use super::base::Reading;
+use super::crew::Helpers;
+use super::delegate::{Assignment, Order};
+use super::hosted::{HostedWorkers, Site};
 use super::key::Key;
 use super::prune;
 use super::repository::Repository;
 use super::source::{SnapshotReader, code_of};
-use super::write::{self, Plan, unless_stopped};
+use super::waiting::unless_stopped;
+use super::write::{self, Plan};
 use anyhow::Context;
 use catalog::{BackupPolicy, CatalogChange, Job};
 use futures::future::BoxFuture;
 use gateway::{BackupDestination, Cluster};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, Rng, SqlState, SystemRng};
 use std::fmt;
 use std::path::Path;
 use std::pin::pin;
@@ -31,6 +36,7 @@ const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_mins(5);
 pub struct Scheduled {
     root: String,
     key: Option<Key>,
+    hosted: HostedWorkers,
 }
 
 impl Scheduled {
@@ -43,7 +49,7 @@ impl Scheduled {
             Repository::open(root, None).context("cannot use --backup-to")?;
         }
         let key = key_file.map(Key::read).transpose()?;
-        Ok(Arc::new(Scheduled { root: root.to_owned(), key }))
+        Ok(Arc::new(Scheduled { root: root.to_owned(), key, hosted: HostedWorkers::default() }))
     }
 
     async fn run(&self, cluster: Arc<Cluster>, job: &Job, policy: &BackupPolicy) -> anyhow::Result<()> {
@@ -51,16 +57,36 @@ impl Scheduled {
         anyhow::ensure!(is_there, "the leader has no folder {}, which --backup-to names", self.root);
         let plan = Plan {
             is_attempt: false,
-            place: format!("{}/{}", self.root.trim_end_matches('/'), policy.name),
+            place: self.place_of(&policy.name),
             key: self.key.clone().filter(|_| policy.encrypted),
             base: Some(Reading::Daily),
             skip_unavailable: policy.skip_unavailable,
             hold: cluster.catalog().hold_of(job),
+            helpers: Helpers::None,
         };
         let stop = cluster.ended_token().child_token();
         let _stops_when_dropped = stop.clone().drop_guard();
         // In a task of its own, a backup that is stopped can still remove its files.
-        tokio::spawn(back_up(cluster, job.id, plan, policy.keep as usize, stop)).await?
+        tokio::spawn(back_up(cluster, job.id, policy.clone(), plan, stop)).await?
+    }
+
+    async fn take_order(&self, cluster: Arc<Cluster>, order: &str) -> anyhow::Result<String> {
+        let reply = match serde_json::from_str::<Order>(order)? {
+            Order::Begin { worker, assignment: Assignment { policy, snapshot, key_fingerprint }, marker } => {
+                let key = self.key.clone().filter(|_| key_fingerprint.is_some());
+                let has_same_key = key.as_ref().map(Key::fingerprint) == key_fingerprint;
+                anyhow::ensure!(has_same_key, "it does not have this server's --backup-key-file");
+                let site = Site { cluster, snapshot, place: self.place_of(&policy), key, marker };
+                self.hosted.begin(worker, site).await?
+            }
+            Order::Write { worker, batch } => self.hosted.write(worker, batch).await?,
+            Order::End { worker, number } => self.hosted.end(worker, number).await?,
+        };
+        Ok(serde_json::to_string(&reply)?)
+    }
+
+    fn place_of(&self, policy: &str) -> String {
+        format!("{}/{policy}", self.root.trim_end_matches('/'))
     }
 }
 
@@ -70,10 +96,11 @@ impl BackupDestination for Scheduled {
     }
 
     fn write<'a>(&'a self, cluster: Arc<Cluster>, job: &'a Job, policy: &'a BackupPolicy) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            let outcome = self.run(cluster, job, policy).await;
-            outcome.map_err(|error| Error::new(code_of(&error).unwrap_or(SqlState::IO_ERROR), format!("{error:#}")))
-        })
+        Box::pin(async move { self.run(cluster, job, policy).await.map_err(with_code) })
+    }
+
+    fn answer(&self, cluster: Arc<Cluster>, order: String) -> BoxFuture<'_, Result<String>> {
+        Box::pin(async move { self.take_order(cluster, &order).await.map_err(with_code) })
     }
 }
 
@@ -83,11 +110,15 @@ impl fmt::Debug for Scheduled {
     }
 }
 
+fn with_code(error: anyhow::Error) -> Error {
+    Error::new(code_of(&error).unwrap_or(SqlState::IO_ERROR), format!("{error:#}"))
+}
+
 async fn back_up(
     cluster: Arc<Cluster>,
     job: u32,
-    plan: Plan,
-    keep: usize,
+    policy: BackupPolicy,
+    mut plan: Plan,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let (hold, began) = (plan.hold.as_deref(), cluster.clock.elapsed());
@@ -97,6 +128,14 @@ async fn back_up(
     let mut transaction = cluster.begin();
     transaction.go_back(None)?;
     let snapshot = transaction.snapshot().seq();
+    if cluster.has_backup_workers() {
+        let assignment = Assignment {
+            policy: policy.name.clone(),
+            snapshot: transaction.share_backup(&policy.database, SystemRng.next_u64())?,
+            key_fingerprint: plan.key.as_ref().map(Key::fingerprint),
+        };
+        plan.helpers = Helpers::Mail(Arc::clone(&cluster), assignment);
+    }
     let mut writing = pin!(write::run(SnapshotReader::Local(Box::new(transaction)), &plan, &stop));
     let written = loop {
         match tokio::time::timeout(HOLD_RENEWAL_INTERVAL, &mut writing).await {
@@ -115,7 +154,7 @@ async fn back_up(
     if let Some(hold) = hold {
         cluster.move_hold(hold, snapshot, age_max()).await?;
     }
-    let pruning = prune::run_when_due(&written.repository, written.cluster, &written.entry, keep);
+    let pruning = prune::run_when_due(&written.repository, written.cluster, &written.entry, policy.keep as usize);
     let pruned = unless_stopped(&stop, pruning).await.context("cannot remove old backups");
     let restorable = match &written.past {
         Some(past) => past.restorable(&written.entry, &unless_stopped(&stop, written.repository.entries()).await?),

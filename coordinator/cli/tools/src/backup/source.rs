@@ -8,7 +8,7 @@ use cluster::errors::LEASE_LOST;
 use definitions::ChunkDef;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use gateway::{Cluster, Transaction};
+use gateway::{BackupServers, Cluster, Transaction};
 use proto::{ChunkId, CommitSeq, SqlState, boxed};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,6 +28,23 @@ impl SnapshotReader {
         let time = as_of.replace('\'', "''");
         client.batch_execute(&format!("BEGIN AS OF SYSTEM TIME '{time}'; SAVEPOINT chunk")).await?;
         Ok(SnapshotReader::Remote(client))
+    }
+
+    /// Reads through another session, at the snapshot that `servers` has exported.
+    pub async fn join(client: Client, snapshot: &str) -> anyhow::Result<SnapshotReader> {
+        let import = format!("SET TRANSACTION SNAPSHOT {}", syntax::literal(snapshot));
+        client.batch_execute(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {import}; SAVEPOINT chunk")).await?;
+        Ok(SnapshotReader::Remote(client))
+    }
+
+    /// Those that a command may read from too. There are none before the upgrade is finalized.
+    pub async fn servers(&mut self) -> anyhow::Result<BackupServers> {
+        let SnapshotReader::Remote(client) = self else { bail!("only a command logs in to other servers") };
+        let answer = copied(client, "BACKUP SERVERS").await;
+        match answer {
+            Err(error) if is_unknown_statement(&error) => self.recover().await.map(|()| BackupServers::default()),
+            json => Ok(serde_json::from_slice(&json?)?),
+        }
     }
 
     /// An encoded `CatalogBackup`.
@@ -119,6 +136,11 @@ impl SnapshotReader {
 /// The bytes that a statement copies out.
 pub async fn copied(client: &Client, statement: &str) -> anyhow::Result<Vec<u8>> {
     Ok(client.copy_out(statement).await?.try_collect::<Vec<_>>().await?.concat())
+}
+
+/// Whether a server of an earlier release has refused a statement that it does not have.
+pub fn is_unknown_statement(error: &anyhow::Error) -> bool {
+    matches!(code_of(error), Some(SqlState::SYNTAX_ERROR | SqlState::FEATURE_NOT_SUPPORTED))
 }
 
 /// `None` unless the cluster has reported the error. A lost leader counts as a stopped server, because the snapshot is gone.

@@ -1,36 +1,31 @@
-//! Making a backup, and taking its files away again when it fails or is stopped.
+//! Making a backup, and taking its files away again when it fails or is stopped. Workers write the layers: its own one, and those of
+//! its `crew`. Only this file writes the manifest, once all of them have ended.
 
 use super::base::{Base, Chain, Reading};
+use super::crew::{Crew, Helpers, Share};
 use super::gaps::described;
-use super::groups;
 use super::key::Key;
-use super::layer::LayerWriter;
 use super::manifest::{Entry, Manifest};
 use super::past::Past;
 use super::repository::Repository;
 use super::rescue::last_attempt;
 use super::source::{SnapshotReader, code_of};
-use anyhow::{Context, anyhow, ensure};
+use super::waiting::unless_stopped;
+use super::worker::{Exported, Task, Worker, files_of};
+use anyhow::ensure;
 use catalog::{BackupId, Period};
 use definitions::ChunkDef;
-use futures::TryStreamExt;
 use gateway::CatalogBackup;
-use proto::{ClusterId, CommitSeq, Rng, SqlState, SystemRng, boxed};
+use proto::{ChunkId, ClusterId, CommitSeq, Rng, SqlState, SystemRng, boxed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::ExportHead;
-use tokio::task::{JoinSet, block_in_place};
+use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 
-/// Those of an export without commits: its beginning and its end.
-const EMPTY_FRAMES: usize = 2;
 /// Whoever sent a signal is waiting. What is left after this long, a later `--keep` removes.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(20);
-/// With a pause that grows by `FAILOVER_PAUSE` each time, the attempts outlast a node that is shutting down.
-const FAILOVERS_MAX: u32 = 6;
-const FAILOVER_PAUSE: Duration = Duration::from_millis(400);
 
 pub struct Plan {
     pub place: String,
@@ -42,6 +37,7 @@ pub struct Plan {
     pub is_attempt: bool,
     /// With the hold of a policy, it includes the past since the backup that it builds on.
     pub hold: Option<String>,
+    pub helpers: Helpers,
 }
 
 /// A backup that is in its destination.
@@ -56,6 +52,14 @@ pub struct Written {
     chunks_count: usize,
     changed_count: usize,
     bytes: u64,
+}
+
+impl Written {
+    /// Counts a chunk for which so many bytes were written.
+    fn count(&mut self, bytes: u64) {
+        self.changed_count += usize::from(bytes > 0);
+        self.bytes += bytes;
+    }
 }
 
 impl fmt::Display for Written {
@@ -78,9 +82,10 @@ pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationTok
     let repository = block_in_place(|| Repository::create(&plan.place, plan.key.clone(), cluster))?;
     // SQL has no unsigned integers.
     let id = BackupId(SystemRng.next_u64() >> 1);
-    let (files, finishing) = (Vec::new(), JoinSet::new());
-    let mut writer =
-        Writer { source, repository, cluster, id, manifest, past_after: None, files, layer: None, finishing };
+    let marker = format!("running/{cluster}/{}", id.0);
+    let worker = Worker::new(source, repository.clone(), cluster, Duration::MAX);
+    let (crew, files) = (Crew::new(repository.clone(), cluster, marker.clone()), Vec::new());
+    let mut writer = Writer { worker, crew, repository, cluster, id, marker, manifest, past_after: None, files };
     let written = unless_stopped(stop, writer.write(plan, &backup)).await;
     if written.is_err() {
         // The first failure is the one to report.
@@ -89,36 +94,25 @@ pub async fn run(mut source: SnapshotReader, plan: &Plan, stop: &CancellationTok
     written
 }
 
-pub async fn unless_stopped<T>(
-    stop: &CancellationToken,
-    work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<T> {
-    tokio::select! {
-        outcome = work => outcome,
-        () = stop.cancelled() => Err(anyhow!("stopped by a signal")),
-    }
-}
-
 struct Writer {
-    source: SnapshotReader,
+    /// It reads in the backup's own transaction.
+    worker: Worker,
+    crew: Crew,
     repository: Repository,
     cluster: ClusterId,
     id: BackupId,
+    /// The path of its file in `running/`.
+    marker: String,
     manifest: Manifest,
     /// The snapshot with which the manifest's past begins.
     past_after: Option<CommitSeq>,
-    /// The files that this backup has begun to write, in that order.
+    /// The files of this backup that no worker answers for any more. The manifest is the last.
     files: Vec<String>,
-    /// The layer that was begun last. It is kept here so that its upload can be aborted after a signal.
-    layer: Option<LayerWriter>,
-    /// Small layers become durable here while the next chunks are read.
-    finishing: JoinSet<anyhow::Result<()>>,
 }
 
 impl Writer {
     async fn write(&mut self, plan: &Plan, backup: &CatalogBackup) -> anyhow::Result<Written> {
-        let (repository, running) = (self.repository.clone(), format!("running/{}", self.cluster));
-        let marker = format!("{running}/{}", self.id.0);
+        let (repository, marker) = (self.repository.clone(), self.marker.clone());
         self.files.push(marker.clone());
         repository.put(&marker, Vec::new()).await?;
         let entries = repository.entries().await?;
@@ -154,12 +148,13 @@ impl Writer {
         };
         self.chunks(plan, backup, base.as_ref(), &mut written).await?;
         self.finish_past(&dropped, base.as_ref(), &mut written).await?;
-        self.wait_for_layers(0).await?;
+        self.worker.sync().await?;
+        self.files.extend(self.worker.take_files());
         // A cluster that can commit nothing, for a full disk, say, can still be backed up.
-        let mut recorded = self.source.end(self.id).await;
+        let mut recorded = self.worker.source.end(self.id).await;
         self.files.push(written.entry.path());
         repository.put_manifest(&written.entry, &self.manifest).await?;
-        let is_marked = repository.files(&running).await?.contains_key(&marker);
+        let is_marked = repository.files(&format!("running/{}", self.cluster)).await?.contains_key(&marker);
         ensure!(
             is_marked,
             "another backup with --keep has removed files of this one; run one backup at a time for each place"
@@ -168,7 +163,7 @@ impl Writer {
         // A marker that stays does no harm, and some credentials may not delete.
         let _ = repository.remove(&marker).await;
         if recorded.is_ok() && written.gaps.is_empty() {
-            recorded = self.source.complete().await;
+            recorded = self.worker.source.complete().await;
         }
         written.past = self.manifest.past.take();
         if let Err(error) = recorded {
@@ -185,37 +180,65 @@ impl Writer {
         written: &mut Written,
     ) -> anyhow::Result<()> {
         let unchanged = match base {
-            Some(base) => self.source.unchanged(base.snapshot).await?,
+            Some(base) => self.worker.source.unchanged(base.snapshot).await?,
             None => BTreeSet::new(),
         };
-        let chunks = backup.catalog.all_chunks().collect::<Vec<_>>();
-        written.chunks_count = chunks.len();
-        for chunk in chunks {
-            self.wait_for_layers(groups::COUNT_MAX - 1).await?;
-            let error = match self.chunk(chunk, base, unchanged.contains(&chunk.id)).await {
-                Ok(bytes) => {
-                    written.changed_count += usize::from(bytes > 0);
-                    written.bytes += bytes;
-                    continue;
-                }
-                Err(error) => error,
-            };
-            let gap = described(&backup.catalog, chunk);
-            let is_unavailable = match code_of(&error) {
-                Some(SqlState::CONNECTION_FAILURE | SqlState::SERIALIZATION_FAILURE) => true,
-                // No other replica can stand in for the bucket.
-                Some(SqlState::IO_ERROR | SqlState::DATA_CORRUPTED) => chunk.sets().next().is_some(),
-                _ => false,
-            };
-            if !(is_unavailable && plan.skip_unavailable) {
-                let remedy = if is_unavailable { ", which --skip-unavailable would leave out" } else { "" };
-                return Err(error.context(format!("cannot back up {gap}{remedy}")));
+        let mut tasks = Vec::new();
+        for chunk in backup.catalog.all_chunks() {
+            written.chunks_count += 1;
+            match base.filter(|_| unchanged.contains(&chunk.id)).and_then(|base| base.chain(chunk.id)) {
+                Some(chain) => self.add_layers(chunk.id, chain.layers, base),
+                None => tasks.push(task_for(chunk, base)),
             }
-            self.recover().await?;
-            self.manifest.left_out.insert(chunk.id);
-            written.gaps.push(gap);
+        }
+        let servers = backup.catalog.servers();
+        if !tasks.is_empty() && servers.has_grown() {
+            self.crew.find_servers(&plan.helpers, &mut self.worker.source).await?;
+        }
+        // Another round follows only if the crew has lost a server.
+        while !tasks.is_empty() {
+            for task in self.crew.deal(servers, std::mem::take(&mut tasks)) {
+                match self.own_chunk(&task, plan, backup).await? {
+                    Some(exported) => written.count(self.add_exported(task.chunk.id, exported, base)),
+                    None => written.gaps.push(described(&backup.catalog, &task.chunk)),
+                }
+            }
+            while let Some(Share { tasks: mut dealt, exported, .. }) = self.crew.next_share().await? {
+                self.files.extend(files_of(&exported));
+                tasks.extend(dealt.split_off(exported.len()));
+                for (task, exported) in dealt.iter().zip(exported) {
+                    written.count(self.add_exported(task.chunk.id, exported, base));
+                }
+            }
         }
         Ok(())
+    }
+
+    /// `None` if the chunk is unavailable, and was left out.
+    async fn own_chunk(
+        &mut self,
+        task: &Task,
+        plan: &Plan,
+        backup: &CatalogBackup,
+    ) -> anyhow::Result<Option<Exported>> {
+        self.worker.make_room().await?;
+        let error = match self.worker.chunk(task).await {
+            Ok(exported) => return Ok(Some(exported)),
+            Err(error) => error,
+        };
+        let is_unavailable = match code_of(&error) {
+            Some(SqlState::CONNECTION_FAILURE | SqlState::SERIALIZATION_FAILURE) => true,
+            // No other replica can stand in for the bucket.
+            Some(SqlState::IO_ERROR | SqlState::DATA_CORRUPTED) => task.chunk.sets().next().is_some(),
+            _ => false,
+        };
+        if !(is_unavailable && plan.skip_unavailable) {
+            let remedy = if is_unavailable { ", which --skip-unavailable would leave out" } else { "" };
+            return Err(error.context(format!("cannot back up {}{remedy}", described(&backup.catalog, &task.chunk))));
+        }
+        self.worker.recover().await?;
+        self.manifest.left_out.insert(task.chunk.id);
+        Ok(None)
     }
 
     /// Adds the past to the manifest, or the reason why there is none. Gives the chunks that were dropped in it.
@@ -224,7 +247,7 @@ impl Writer {
             let dropped = block_in_place(|| period.dropped_chunks()).map_err(|error| error.message)?;
             Ok((period, dropped))
         };
-        let (period, dropped) = match self.source.period(hold, base.snapshot).await?.and_then(with_dropped) {
+        let (period, dropped) = match self.worker.source.period(hold, base.snapshot).await?.and_then(with_dropped) {
             Ok(found) => found,
             Err(reason) => {
                 tracing::warn!(hold, %reason, "no moment between this backup and the last one can be restored");
@@ -252,11 +275,12 @@ impl Writer {
             if self.manifest.layers.contains_key(&chunk.id) {
                 continue;
             }
-            self.wait_for_layers(groups::COUNT_MAX - 1).await?;
-            match self.chunk(chunk, base, false).await {
-                Ok(bytes) => written.bytes += bytes,
+            self.worker.make_room().await?;
+            let outcome = self.worker.chunk(&task_for(chunk, base)).await;
+            match outcome {
+                Ok(exported) => written.bytes += self.add_exported(chunk.id, exported, base),
                 Err(error) if code_of(&error).is_some() => {
-                    self.recover().await?;
+                    self.worker.recover().await?;
                     tracing::warn!(chunk = %chunk.id, "a backup left out a chunk that has been dropped: {error:#}");
                     is_whole = false;
                 }
@@ -269,127 +293,55 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the chunk to the manifest. Gives the bytes written.
-    async fn chunk(&mut self, chunk: &Arc<ChunkDef>, base: Option<&Base>, is_unchanged: bool) -> anyhow::Result<u64> {
-        let mut chain = Chain::default();
-        if let Some(base) = base
-            && let Some(earlier) = base.chain(chunk.id)
-        {
-            chain = if is_unchanged { earlier } else { base.shortened(earlier) };
-        }
-        let (mut bytes, mut failovers_count) = (0, 0);
-        if !is_unchanged || chain.until == CommitSeq::ZERO {
-            bytes = loop {
-                let exported = self.export(chunk, &mut chain).await;
-                let code = exported.as_ref().err().and_then(code_of);
-                if code != Some(SqlState::SERIALIZATION_FAILURE) || failovers_count == FAILOVERS_MAX {
-                    break exported?;
-                }
-                self.recover().await?;
-                tokio::time::sleep(FAILOVER_PAUSE * failovers_count).await;
-                failovers_count += 1;
-            };
-        }
-        let inherited =
-            chain.layers.iter().filter_map(|layer| Some((layer.clone(), *base?.manifest.digests.get(layer)?)));
-        self.manifest.digests.extend(inherited);
-        if let Some(base) = base {
-            for layer in chain.layers.iter().filter(|layer| base.manifest.digests.contains_key(*layer)) {
-                self.manifest.set_first_removal(layer, base.manifest.first_removal(layer));
-            }
-        }
-        self.manifest.layers.insert(chunk.id, chain.layers);
-        Ok(bytes)
-    }
-
-    /// Writes the commits that the chain lacks as a new layer, and gives its size. A failure leaves the chain as it was.
-    async fn export(&mut self, chunk: &Arc<ChunkDef>, chain: &mut Chain) -> anyhow::Result<u64> {
-        let (mut frames, mut first) = (self.source.chunk(chunk, chain.until).await?, Vec::new());
-        while first.len() <= EMPTY_FRAMES
-            && let Some(frame) = frames.try_next().await?
-        {
-            first.push(frame);
-        }
-        ensure!(first.len() >= EMPTY_FRAMES, "the server sent too little");
-        let ExportHead { after, until, horizon, first_removal, .. } =
-            ExportHead::of(&first[0]).context("the server sent no export")?;
-        let (mut added, mut bytes) = (None, 0);
-        if first.len() > EMPTY_FRAMES {
-            let path = format!("chunks/{}/{}-{after}-{until}-{}", self.cluster, chunk.id, self.id.0);
-            self.files.push(path.clone());
-            let layer = self.layer.insert(self.repository.write_layer(&path));
-            for frame in first {
-                layer.push(&frame).await?;
-            }
-            while let Some(frame) = frames.try_next().await? {
-                layer.push(&frame).await?;
-            }
-            let digest = layer.digest();
-            self.finish_layer(path.clone()).await?;
-            self.manifest.digests.insert(path.clone(), digest);
-            self.manifest.set_first_removal(&path, first_removal.unwrap_or_default());
-            (added, bytes) = (Some(path), digest.bytes);
+    /// Adds the chunk of a task to the manifest. Gives the bytes written.
+    fn add_exported(&mut self, chunk: ChunkId, exported: Exported, base: Option<&Base>) -> u64 {
+        let Exported { is_whole, horizon, layer } = exported;
+        let (mut layers, mut bytes) = (if is_whole { Vec::new() } else { chain_below(chunk, base).layers }, 0);
+        if let Some(layer) = layer {
+            self.manifest.digests.insert(layer.path.clone(), layer.digest);
+            self.manifest.set_first_removal(&layer.path, layer.first_removal);
+            bytes = layer.digest.bytes;
+            layers.push(layer.path);
         }
         if let Some(past) = &mut self.manifest.past
             && Some(horizon) > self.past_after
         {
-            past.forgotten.insert(chunk.id, horizon);
+            past.forgotten.insert(chunk, horizon);
         }
-        if after == CommitSeq::ZERO {
-            chain.layers.clear();
-        }
-        chain.layers.extend(added);
-        Ok(bytes)
+        self.add_layers(chunk, layers, base);
+        bytes
     }
 
-    /// The layer is durable after `wait_for_layers(0)`.
-    async fn finish_layer(&mut self, path: String) -> anyhow::Result<()> {
-        let repository = self.repository.clone();
-        if let Some(mut small) = self.layer.take_if(|layer| layer.digest().bytes <= groups::SMALL_BYTES_MAX) {
-            self.finishing.spawn(async move {
-                small.finish().await.with_context(|| format!("cannot write {path}"))?;
-                repository.make_private(&path);
-                Ok(())
-            });
-        } else if let Some(large) = &mut self.layer {
-            large.finish().await?;
-            repository.make_private(&path);
+    fn add_layers(&mut self, chunk: ChunkId, layers: Vec<String>, base: Option<&Base>) {
+        for layer in &layers {
+            if let Some(base) = base
+                && let Some(digest) = base.manifest.digests.get(layer)
+            {
+                self.manifest.digests.insert(layer.clone(), *digest);
+                self.manifest.set_first_removal(layer, base.manifest.first_removal(layer));
+            }
         }
-        Ok(())
+        self.manifest.layers.insert(chunk, layers);
     }
 
-    /// Waits until at most so many layers are not durable yet.
-    async fn wait_for_layers(&mut self, count_max: usize) -> anyhow::Result<()> {
-        while self.finishing.len() > count_max
-            && let Some(finished) = self.finishing.join_next().await
-        {
-            finished??;
-        }
-        Ok(())
-    }
-
-    /// After the cluster has failed to send a chunk.
-    async fn recover(&mut self) -> anyhow::Result<()> {
-        self.abort_layer().await?;
-        self.source.recover().await
-    }
-
-    async fn abort_layer(&mut self) -> anyhow::Result<()> {
-        match &mut self.layer {
-            Some(layer) => layer.abort().await,
-            None => Ok(()),
-        }
-    }
-
-    /// The manifest goes first, if there is one, and nothing else goes while it stays.
+    /// The manifest goes first, if there is one, and nothing else goes while it stays. No worker has files by then.
     async fn clean_up(&mut self) -> anyhow::Result<()> {
-        let aborted = self.abort_layer().await;
-        // A layer that is on its way would arrive after its removal.
-        while self.finishing.join_next().await.is_some() {}
+        let (handed_over, aborted) = tokio::join!(self.crew.stop(), self.worker.abort());
+        self.files.extend(handed_over);
+        self.files.extend(self.worker.take_files());
         if let Some(last) = self.files.pop() {
             self.repository.remove(&last).await?;
         }
         self.repository.remove_all(&self.files).await?;
         aborted
     }
+}
+
+fn task_for(chunk: &Arc<ChunkDef>, base: Option<&Base>) -> Task {
+    Task { chunk: Arc::clone(chunk), after: chain_below(chunk.id, base).until }
+}
+
+/// The layers of the base that stay below a new one.
+fn chain_below(chunk: ChunkId, base: Option<&Base>) -> Chain {
+    base.and_then(|base| Some(base.shortened(base.chain(chunk)?))).unwrap_or_default()
 }

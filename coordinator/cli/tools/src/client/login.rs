@@ -142,6 +142,14 @@ impl Login {
         Ok((password.or_else(|| self.typed.get().cloned()), ca_file))
     }
 
+    /// The same login, with its password, at another server that is known to be of the same cluster.
+    pub(crate) fn at(&self, host: &str, port: u16) -> anyhow::Result<Login> {
+        let (mut chosen, (password, _)) = (self.parameters()?, self.for_http(&self.config("")?)?);
+        chosen.extend([("host", host.to_owned()), ("port", port.to_string())]);
+        chosen.extend(password.map(|password| ("password", password)));
+        Ok(Login { chosen, no_password: true, ..self.clone() })
+    }
+
     /// The address of each server, with a login that asks for no password.
     pub(crate) fn for_each_server(&self) -> anyhow::Result<Vec<(String, Login)>> {
         let parameters = self.parameters()?;

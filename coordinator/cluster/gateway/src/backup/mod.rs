@@ -1,13 +1,16 @@
 //! The cluster's side of a backup: the catalog and the chunks of one snapshot, each chunk as a catch-up would get it. And of a
 //! restore: another cluster's catalog, whose rows then come as `segments`, or as any others do. Where it all is kept, the client knows.
+//! Both can have `workers` on several servers.
 
 mod job;
 mod object_ids;
 mod partial_restore;
 mod segments;
+mod workers;
 
 pub use partial_restore::{ChunksFromBackup, PartialRestore};
 pub use segments::SegmentRestore;
+pub use workers::{BackupServers, RestoreServers, SqlAddress, servers_of};
 
 use crate::{Cluster, Transaction};
 use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, ChunkMove, Period, Restorer, errors};
@@ -15,7 +18,7 @@ use cluster::errors::{is_node_failure, refused};
 use consensus::FORMAT;
 use definitions::{ChunkDef, Replica};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use proto::failpoint::Bug;
+use proto::failpoint::{self, Bug};
 use proto::tier::SetAccess;
 use proto::{
     ChunkId, CommitSeq, Error, FrameStream, NodeChunks, NodeName, NodeReplicas, ReplicaId, Result, SqlState, TableId,
@@ -147,7 +150,8 @@ impl Transaction {
         Ok(serde_json::to_vec(&unchanged).expect("ids are numbers"))
     }
 
-    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `NodeReplicas::export`.
+    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `NodeReplicas::export`. A sound
+    /// replica on this server is read first.
     ///
     /// # Errors
     /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.
@@ -155,9 +159,15 @@ impl Transaction {
     pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
         let CatalogBackup { snapshot, catalog, .. } = self.backup_moment()?;
         let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
-        let chosen = self.replica_choice().await?.of(chunk);
+        failpoint::pass("b1");
+        let choice = self.replica_choice().await?;
+        choice.prefer_own_node();
+        let chosen = choice.of(chunk);
         let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
         let replica = chosen.preferred();
+        if self.cluster.nodes.connector.is_local(&replica.node) {
+            proto::mark!("backup: a server reads its own replica");
+        }
         let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
         let link = cluster.nodes.link(&replica.node)?;
         let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);

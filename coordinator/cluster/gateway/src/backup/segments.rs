@@ -12,6 +12,8 @@
 //! Doubtful cases
 //! - A replica's node has failed, or the replica was added meanwhile and may be a copy of the empty chunk. It is removed, and the
 //!   leader adds another. The catalog refuses to remove the last replica that is in sync.
+//! - The client sends a chunk again, because its server has failed. The new export has a later commit, so it replaces the first one,
+//!   and a node refuses the first one if that comes late.
 //! - The restore ends halfway, or another takes over. The cluster stays closed, and the next restore makes all these replicas garbage.
 
 use crate::Cluster;
@@ -123,6 +125,7 @@ impl SegmentRestore {
             proto::mark!("recovery: a restore goes on without a replica");
             tracing::warn!(%chunk, %error, "a chunk is restored without one of its replicas");
         }
+        proto::failpoint::pass("b2");
         note_written(&self.cluster, self.restorer, &filled).await?;
         remove_unfilled(&self.cluster, self.restorer, &filled).await
     }

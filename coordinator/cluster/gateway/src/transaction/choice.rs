@@ -103,7 +103,7 @@ impl Transaction {
 }
 
 impl ReplicaChoice {
-    /// For a small read, before any chunk is chosen. A transaction that has written keeps reading where its writes do.
+    /// For a small read or a backup, before any chunk is chosen. A transaction that has written keeps reading where its writes do.
     pub fn prefer_own_node(&self) {
         self.prefers_own_node.store(self.touched.is_empty(), Ordering::Relaxed);
     }

@@ -35,6 +35,7 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
         command,
         BackupStmt::BeginRestore
             | BackupStmt::Segments
+            | BackupStmt::SegmentsFor { .. }
             | BackupStmt::Rows(_)
             | BackupStmt::Stale(_)
             | BackupStmt::Tier(_)
@@ -47,6 +48,11 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             go_back(&session.server, &mut session.txn, &mut session.client, *begins, time).await
         }
         BackupStmt::Catalog => Ok(message(transaction.lock().await.catalog_backup()?.encode())),
+        BackupStmt::BackupServers => {
+            let ports = session.server.registry.worker_ports(&cluster).await?;
+            let secret = session.server.rng.next_u64();
+            transaction.lock().await.backup_servers(&ports, &session.txn.database, secret).map(message)
+        }
         BackupStmt::Unchanged(after) => transaction.lock().await.unchanged_chunks(*after).await.map(message),
         BackupStmt::Complete => cluster.complete_backup().await.and_then(|()| done("BACKUP")),
         BackupStmt::Chunk { chunk, table, after } => {
@@ -57,12 +63,23 @@ pub async fn run(session: &mut Session, command: &BackupStmt) -> Result<Outcome>
             done("BACKUP")
         }
         BackupStmt::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
+        BackupStmt::RestoreServers => {
+            let ports = session.server.registry.worker_ports(&cluster).await?;
+            cluster.restore_servers(&ports, restorer).map(message)
+        }
         BackupStmt::Sequence => {
+            // Segments that are sent again replace only those of an earlier commit.
+            cluster.change(vec![CatalogChange::ContinueRestore(restorer)]).await?;
             let commit = cluster.restored_commit(restorer)?;
             let commit = session.txn.shortcuts().takes_always(Shortcut::RestoredSegments).then_some(commit);
             Ok(message(commit.map(|commit| commit.0.to_string()).unwrap_or_default().into_bytes()))
         }
         BackupStmt::Segments => {
+            Ok(Outcome::CopyIn(Box::new(SegmentSink(SegmentRestore::new(Arc::clone(&cluster), restorer)?))))
+        }
+        BackupStmt::SegmentsFor { pid, epoch } => {
+            let restorer = Restorer { epoch: *epoch, pid: *pid };
+            cluster.join_restore(restorer).await?;
             Ok(Outcome::CopyIn(Box::new(SegmentSink(SegmentRestore::new(Arc::clone(&cluster), restorer)?))))
         }
         BackupStmt::Part => {

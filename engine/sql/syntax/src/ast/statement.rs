@@ -246,6 +246,8 @@ pub enum BackupStmt {
     AsOf { begins: bool, time: String },
     /// `BACKUP CATALOG`.
     Catalog,
+    /// `BACKUP SERVERS` lists those that can read chunks too, and exports the snapshot for them.
+    BackupServers,
     /// `BACKUP CHUNK 7 OF 16384 AFTER 0`.
     Chunk { chunk: ChunkId, table: TableId, after: CommitSeq },
     /// `BACKUP END 123`, after the transaction of the backup with this id.
@@ -268,10 +270,14 @@ pub enum BackupStmt {
     EndChunks,
     /// `RESTORE CATALOG`.
     BeginRestore,
-    /// `RESTORE SEQUENCE` gives the commit sequence for restored segments, or nothing if the cluster takes only rows.
+    /// `RESTORE SEQUENCE` gives a new commit sequence for restored segments, or nothing if the cluster takes only rows.
     Sequence,
     /// `RESTORE SEGMENTS` fills some chunks, whatever becomes of its transaction.
     Segments,
+    /// `RESTORE SERVERS` lists those that can take segments too, and says which chunks they have.
+    RestoreServers,
+    /// `RESTORE SEGMENTS FOR 123 EPOCH 4` fills chunks on behalf of the session that restores.
+    SegmentsFor { pid: i32, epoch: u64 },
     /// `RESTORE ROWS OF 16384`.
     Rows(TableId),
     /// `RESTORE STALE OF 16384` takes the spans in which the finished rows in this table of partials are out of date.

@@ -46,6 +46,7 @@ impl Parser<'_> {
                 BackupStmt::AsOf { begins: false, time: self.string()? }
             }
             () if self.eat("BACKUP CATALOG") => BackupStmt::Catalog,
+            () if self.eat("BACKUP SERVERS") => BackupStmt::BackupServers,
             () if self.eat("BACKUP COMPLETE") => BackupStmt::Complete,
             () if self.eat("BACKUP UNCHANGED AFTER") => BackupStmt::Unchanged(CommitSeq(self.integer()?)),
             () if self.eat("BACKUP END") => BackupStmt::EndBackup(self.integer()?),
@@ -56,6 +57,10 @@ impl Parser<'_> {
             },
             () if self.eat("RESTORE CATALOG") => BackupStmt::BeginRestore,
             () if self.eat("RESTORE SEQUENCE") => BackupStmt::Sequence,
+            () if self.eat("RESTORE SERVERS") => BackupStmt::RestoreServers,
+            () if self.eat("RESTORE SEGMENTS FOR") => {
+                BackupStmt::SegmentsFor { pid: self.integer()?, epoch: self.expect("EPOCH", Self::integer)? }
+            }
             () if self.eat("RESTORE SEGMENTS") => BackupStmt::Segments,
             () if self.eat("RESTORE ROWS OF") => BackupStmt::Rows(TableId(self.integer()?)),
             () if self.eat("RESTORE STALE OF") => BackupStmt::Stale(TableId(self.integer()?)),
