@@ -11,7 +11,7 @@ use super::manifest::{Entry, instant, shown};
 use super::moment::Moment;
 use super::repository::Repository;
 use super::scratch::Scratch;
-use super::segments;
+use super::segments::{Senders, Source};
 use super::source::copied;
 use super::stale::StaleSpans;
 use super::tiering;
@@ -27,12 +27,10 @@ use futures::SinkExt;
 use futures::future::try_join_all;
 use gateway::{ChunksFromBackup, PartialRestore};
 use proto::{ChunkId, CommitSeq, ReplicaId, boxed};
-use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
-use tokio::task::block_in_place;
 use tokio_postgres::{Client, Config};
 
 /// Of one transaction: far less than the smallest node keeps in memory.
@@ -115,7 +113,7 @@ async fn restore(args: &Restore, repository: &Repository, moment: &Moment) -> an
     };
     let mut reader = Reader::new(repository, moment, scratch, args.skip_damaged, chunks.len());
     if target.scope == Scope::Cluster {
-        reader.segments_commit = segments::commit_for(&target.client, moment).await?;
+        reader.senders = Senders::open(&target.client, &args.login, moment).await?;
     }
     for table in &tables {
         reader.send_table(&target, table, &catalog.chunks(table.id).iter().collect::<Vec<_>>()).await?;
@@ -178,7 +176,7 @@ struct Reader<'a> {
     scratch: Scratch,
     stale: StaleSpans,
     /// `None`: it sends rows.
-    segments_commit: Option<CommitSeq>,
+    senders: Option<Senders>,
     skips_damaged: bool,
     chunks_count: usize,
     done_count: usize,
@@ -199,7 +197,7 @@ impl<'a> Reader<'a> {
             moment,
             scratch,
             stale: StaleSpans::default(),
-            segments_commit: None,
+            senders: None,
             skips_damaged,
             chunks_count,
             done_count: 0,
@@ -214,7 +212,7 @@ impl<'a> Reader<'a> {
         let hint = if target.scope == Scope::Chunks { RANGE_HINT } else { SKIP_HINT };
         let mut unsent = Unsent::default();
         // Disks that wait for the tier may have room for only one more chunk.
-        let groups = match self.segments_commit.is_some() && !target.moves_chunks {
+        let groups = match self.senders.is_some() && !target.moves_chunks {
             true => groups::side_by_side(chunks, |chunk| moment.manifest.bytes_of(chunk.id)),
             false => groups::of(chunks, |chunk| moment.manifest.bytes_of(chunk.id)),
         };
@@ -244,8 +242,11 @@ impl<'a> Reader<'a> {
                     Err(damage) => bail!("cannot restore {}: {damage}; {hint}", described(catalog, chunk)),
                 }
             }
-            match self.segments_commit {
-                Some(commit) => self.send_segments(target, table, &sound, commit).await.with_context(failure)?,
+            match &mut self.senders {
+                Some(senders) => {
+                    let source = Source { store: &self.scratch.store, table, snapshot: moment.snapshot };
+                    self.rows_count += senders.send(&target.client, &source, &sound).await.with_context(failure)?;
+                }
                 None => unsent = self.send_scans(target, table, &sound, unsent).await.with_context(failure)?,
             }
             for chunk in group.iter().filter(|chunk| target.moves_chunks && chunk.wants_tier()) {
@@ -265,23 +266,6 @@ impl<'a> Reader<'a> {
             Ok(layers) => Damaged::apart(self.scratch.assemble(self.repository, manifest, layers, id).await),
             Err(lack) => Ok(Err(lack)),
         }
-    }
-
-    /// Each chunk comes with its id in the scratch store.
-    async fn send_segments(
-        &mut self,
-        target: &Target,
-        table: &TableDef,
-        chunks: &[(ChunkId, ReplicaId)],
-        commit: CommitSeq,
-    ) -> anyhow::Result<()> {
-        let (store, snapshot, mut exports) = (&self.scratch.store, self.moment.snapshot, VecDeque::new());
-        for (chunk, id) in chunks {
-            let (frames, rows_count) = block_in_place(|| store.export_snapshot(*id, snapshot, commit, table.layout()))?;
-            exports.extend((rows_count > 0).then_some((*chunk, frames)));
-            self.rows_count += rows_count;
-        }
-        segments::send(&target.client, exports).await
     }
 
     /// The next batch is read while the server takes one. Gives the rows that wait for more.
