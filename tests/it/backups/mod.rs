@@ -14,3 +14,5 @@ mod revert;
 mod segments;
 pub mod snapshots;
 pub mod undo;
+#[cfg(debug_assertions)]
+mod workers;
