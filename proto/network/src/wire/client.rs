@@ -37,6 +37,8 @@ use tonic::Status;
 
 /// So few addresses are identified by a small call.
 const FEW_ADDRESSES_BYTES: usize = 1 << 10;
+/// A vote with more rows than this has a call of its own, because those of other transactions would wait for them.
+const SHARED_VOTE_BYTES_MAX: usize = 32 << 10;
 
 /// Three connections: rows of queries, which may be read slowly, and copies of replicas never hold up what keeps a cluster alive.
 pub struct GrpcNode {
@@ -256,10 +258,11 @@ impl NodeTransactions for GrpcNode {
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
         let stage = Some((sub, writes.clone()));
-        if self.commits.step(Round { txn, stage, step: TxnStep::Prepare }).await? {
+        let is_small = writes.iter().map(|write| write.body.len()).sum::<usize>() <= SHARED_VOTE_BYTES_MAX;
+        if is_small && self.commits.step(Round { txn, stage, step: TxnStep::Prepare }).await? {
             return Ok(());
         }
-        // It has to wait, and keeps nobody else.
+        // It takes long or has to wait, and keeps nobody else.
         let request = checked(convert::stage_to(txn, sub, false, writes))?;
         self.client().stage_and_prepare(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
         Ok(())
