@@ -7,6 +7,7 @@ use dice::Dice;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use node::{Node, NodeOptions};
+use proto::copies::{CopyRequest, Publication, PublishRequest};
 use proto::statistics::{ChangedSeries, ChangesRequest, Sample, SampleRequest};
 use proto::tier::{ReplicaMove, SetAccess, TierStats};
 use proto::{
@@ -294,6 +295,8 @@ calls! {
 calls! {
     NodeReplicas [
         Retry import(replica: ReplicaId, frames: FrameStream) -> ();
+        Retry publish(request: PublishRequest) -> Publication;
+        Retry copy(request: CopyRequest) -> u64;
         Retry digest(replica: ReplicaId, snapshot: CommitSeq, sets: SetAccess) -> Digest;
         Retry move_replica(request: ReplicaMove) -> ();
         Retry tier_stats(replicas: Vec<ReplicaId>, with_files: bool) -> Vec<TierStats>;

@@ -4,7 +4,7 @@
 //! raft. Their data nodes run the real store. There is no SQL and no gRPC; `tests/it` covers those.
 //!
 //! - `executor` runs the tasks of all hosts on virtual time, and `network` and `peers` connect them.
-//! - `server` and `node` are the processes, and `world` is what they share.
+//! - `server` and `node` (with `replicas`) are the processes, and `world` is what they share.
 //! - A `workload` says what the sessions (`session`) do to the `tables`: `appends`, `updates`, `backup`, `slots`, `tiers`, `purges` and
 //!   the calls of an `operator`. `by_key` stands in for the engine. Meanwhile `faults` strike.
 //! - `history` judges the appends, `model` the updates, `consumer` the stream, and `recovery` the state that the cluster ends in.
@@ -36,6 +36,7 @@ mod peers;
 mod purges;
 mod recovery;
 mod regressions;
+mod replicas;
 mod restores;
 mod run;
 mod server;

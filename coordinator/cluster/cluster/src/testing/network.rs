@@ -20,11 +20,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
+/// Whether a node dies before a request arrives, or after it has had its effect.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Death {
-    /// The request arrives at nobody.
     Before,
-    /// The request has its effect, the answer is lost.
     After,
 }
 

@@ -42,7 +42,8 @@ impl Transfers {
         let (sequencer, catalog) = (&self.sequencer, self.sequencer.catalog());
         let (link, epoch) = (sequencer.nodes.link(&source.node)?, until.epoch());
         let failures = sequencer.replication.progress.lock().get(&replica).map_or(0, |progress| progress.failures);
-        if !catalog.allows(Gate::DirectCopies) || failures % 2 == 1 {
+        let are_connected = sequencer.nodes.are_connected(&[source.node.clone(), self.target.name().clone()]);
+        if !(are_connected && catalog.allows(Gate::DirectCopies)) || failures % 2 == 1 {
             proto::mark!("recovery: the leader relays a copy");
             let frames = link.export(source.id, after, until, epoch, SetAccess::Refer).await?;
             return self.relay(frames, replica, after).await;
