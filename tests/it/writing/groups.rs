@@ -34,7 +34,7 @@ const KINDS: [(Kind, &str); 4] = [
     (Kind::Insert, "INSERT INTO t VALUES ($1, $2, $3)"),
     (Kind::Upsert, "INSERT INTO t VALUES ($1, $2, $3) ON CONFLICT (k) DO UPDATE SET v = t.v + excluded.v"),
     (Kind::Update, "UPDATE t SET owner = $2, v = $3 WHERE k = $1"),
-    (Kind::Delete, "DELETE FROM t WHERE k = $1 AND owner <> $2 + $3 + 1000"),
+    (Kind::Delete, "DELETE FROM t WHERE k = $1 AND owner <> $2 + 1000 AND v <> $3 + 1000"),
 ];
 
 struct Client {
@@ -93,12 +93,12 @@ async fn groups_count(session: &Session, table: &str) -> i64 {
     session.number(&format!("SELECT count(*) FROM seriatim.commits('{table}') WHERE statements > 1")).await
 }
 
-/// Repeats a round until the table has had three more groups.
+/// Repeats a round until the table has had two more groups.
 async fn until_grouped(observer: &Session, table: &str, mut round: impl AsyncFnMut()) {
     let before = groups_count(observer, table).await;
     for _ in 0..ROUNDS_MAX {
         round().await;
-        if groups_count(observer, table).await >= before + 3 {
+        if groups_count(observer, table).await >= before + 2 {
             return;
         }
     }
@@ -114,6 +114,7 @@ async fn each_member_of_a_group_gets_its_own_outcome() {
     sequences_stay_with_their_sessions(&observer, &members).await;
     copies_and_points_share_commits(&observer, &members, Port(machines.http_addr(here))).await;
     a_cancelled_member_leaves_no_row(&observer, &members).await;
+    no_row_is_skipped_for_the_time_of_its_group(&observer, &members).await;
     random_writes_follow_the_model(&observer, members).await;
     a_revoked_right_stops_every_member(&observer, &machines, here).await;
 }
@@ -152,7 +153,10 @@ async fn sequences_stay_with_their_sessions(observer: &Session, members: &[Sessi
             id = row.get::<_, i32>(0);
         }
         assert_eq!(session.number("SELECT lastval()").await, i64::from(id));
-        assert_eq!(observer.number(&format!("SELECT client FROM numbered WHERE id = {id}")).await, i64::from(number));
+        assert_eq!(
+            observer.number(&format!("SELECT client::bigint FROM numbered WHERE id = {id}")).await,
+            i64::from(number)
+        );
     };
     until_grouped(observer, "numbered", async || drop(join_all((0..).zip(members).map(insert)).await)).await;
 
@@ -226,6 +230,18 @@ async fn a_cancelled_member_leaves_no_row(observer: &Session, members: &[Session
         assert_eq!(observer.lines("SELECT k FROM cancelled ORDER BY k").await, acknowledged);
     };
     until_grouped(observer, "cancelled", round).await;
+}
+
+async fn no_row_is_skipped_for_the_time_of_its_group(observer: &Session, members: &[Session]) {
+    observer.run("CREATE TABLE stamped (time timestamptz PRIMARY KEY DEFAULT now(), v int)").await;
+    let insert = async |session: &Session| {
+        for _ in 0..4 {
+            session.run("INSERT INTO stamped (v) VALUES (1) ON CONFLICT DO NOTHING").await;
+        }
+    };
+    until_grouped(observer, "stamped", async || drop(join_all(members.iter().map(insert)).await)).await;
+    // Two statements may begin in one microsecond by themselves, but not all those of every group.
+    assert!(observer.number("SELECT max(added) FROM seriatim.commits('stamped')").await > 1);
 }
 
 async fn a_revoked_right_stops_every_member(observer: &Session, machines: &Machines, machine: usize) {

@@ -1,9 +1,9 @@
 //! The cluster as the sessions of one server see it.
 
 use crate::Locks;
+use crate::groups::LoadQueues;
 use crate::ingest::{ComputedKeys, Router, without_key_blanks};
 use crate::key_cache::KnownKeys;
-use crate::transaction::LoadQueues;
 use arrow::array::RecordBatch;
 use catalog::{BackupPolicy, CatalogState, Job};
 use cluster::errors::{lease_ended, wrong_answer};

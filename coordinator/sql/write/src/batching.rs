@@ -25,7 +25,8 @@ pub enum Batching {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Handover {
     Parameters,
-    /// The rows of an INSERT draw numbers from a sequence, which `currval` must give to the statement's own session.
+    /// The rows of an INSERT draw numbers from a sequence, which `currval` must give to the statement's own session. Or they read
+    /// the clock and are skipped at a conflict, so one `now()` for all would lose rows that have different keys by themselves.
     Rows,
 }
 
@@ -33,10 +34,15 @@ impl Handover {
     /// For a statement that can run as a batch. `None` if it, or a rule of its table, asks about its session or its transaction.
     /// An INSERT of constants has no `write`.
     pub(crate) fn of(table: &TableDef, write: Option<&Write>) -> Option<Handover> {
+        let skips_conflicts = write.is_some_and(|write| {
+            matches!(&write.action, Action::Insert(insert) if insert.conflict.as_ref().is_some_and(|it| it.update.is_none()))
+        });
         let mut handover = Handover::Parameters;
         let mut runs_anywhere = |expr: &Expr| {
             calls_only(expr, &mut |call| {
-                if call.function.name == "nextval" {
+                if call.function.name == "nextval"
+                    || (skips_conflicts && call.function.volatility == Volatility::Stable)
+                {
                     handover = Handover::Rows;
                 }
                 call.function.place == Place::Anywhere

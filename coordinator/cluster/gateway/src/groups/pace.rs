@@ -2,7 +2,7 @@
 //!
 //! The *active* writes are those under way, and those that have just ended, because a busy client is back at once. On up to three
 //! nodes a group takes half of them, so one group is filled while another commits. A commit costs more on more nodes, so there a
-//! group takes nearly all. A lone client never waits, and nobody waits for longer than a commit usually takes.
+//! group takes nearly all. A lone client never waits. Nobody waits for longer than a commit usually takes, for each three nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use std::time::Duration;
 /// About what one more participant adds to a commit.
 const PATIENCE_PER_NODE: Duration = Duration::from_millis(2);
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
-/// A write that takes so many times as long as usual is held up by a lock or by its client, and no longer counts.
-const STALE_FACTOR: u32 = 8;
+/// A write that takes so many times as long as usual is held up by a lock or by its client.
+const OUTLIER_FACTOR: u32 = 8;
 /// With so many bytes of rows for each node, the fixed cost of a participant no longer matters.
 const NODE_BYTES: usize = 512 << 10;
 const GROUP_BYTES_MAX: usize = 32 << 20;
@@ -20,13 +20,16 @@ const MEMBERS_MAX: usize = 1024;
 /// What a write says about the groups that it could be in.
 #[derive(Debug, Clone, Copy)]
 pub struct Reach {
-    /// The nodes over which the rows of a group are spread.
+    /// The nodes that the write would call by itself.
     pub nodes_count: usize,
     /// Fewer members are quicker alone.
     pub members_min: usize,
 }
 
 impl Reach {
+    /// Those of one chunk. A statement with few rows calls no more, however wide its table is.
+    pub const FEW_NODES: usize = 3;
+
     /// A larger write gains too little from a group.
     pub fn member_bytes_max(self) -> usize {
         self.group_bytes() / 2
@@ -45,7 +48,7 @@ pub(super) struct Pace {
     /// Writes that have just ended, and that no new one has followed yet.
     expected_count: usize,
     last_end: Duration,
-    /// How long a commit takes. It falls at once, and at most doubles, so a single long wait hardly changes it.
+    /// How long a commit takes, as a moving average in which an outlier counts for little.
     usual: Duration,
     /// After a group has failed, writes go alone for a while. The pause doubles with each failure in a row.
     pause: Duration,
@@ -56,8 +59,9 @@ impl Pace {
     /// Returns the number of the write's ticket, and whether it should join a group.
     pub(super) fn enter(&mut self, reach: Reach, now: Duration) -> (u64, bool) {
         let patience = self.patience(reach);
+        let stale_after = PATIENCE_MAX.max(OUTLIER_FACTOR * self.usual);
         while let Some(oldest) = self.under_way.first_entry()
-            && *oldest.get() + STALE_FACTOR * patience < now
+            && *oldest.get() + stale_after < now
         {
             oldest.remove();
         }
@@ -79,12 +83,15 @@ impl Pace {
 
     fn wanted_count(&self, reach: Reach) -> usize {
         let active_count = self.under_way.len() + self.expected_count;
-        active_count - active_count / (reach.nodes_count.max(3) - 1)
+        active_count - active_count / (reach.nodes_count.max(Reach::FEW_NODES) - 1)
     }
 
     /// How long a member waits for its group to be complete.
     pub(super) fn patience(&self, reach: Reach) -> Duration {
-        self.usual.max(PATIENCE_PER_NODE * reach.nodes_count.max(1) as u32).min(PATIENCE_MAX)
+        let nodes_count = reach.nodes_count.max(1) as u32;
+        (self.usual * nodes_count.div_ceil(Reach::FEW_NODES as u32))
+            .max(PATIENCE_PER_NODE * nodes_count)
+            .min(PATIENCE_MAX)
     }
 
     /// A group has waited in vain.
@@ -93,7 +100,8 @@ impl Pace {
     }
 
     pub(super) fn note_time(&mut self, took: Duration) {
-        self.usual = took.min(2 * self.usual.max(PATIENCE_PER_NODE)).min(PATIENCE_MAX);
+        let counted = took.min(OUTLIER_FACTOR * self.usual.max(PATIENCE_PER_NODE)).min(PATIENCE_MAX);
+        self.usual = (self.usual + counted) / 2;
     }
 
     pub(super) fn note_success(&mut self, took: Duration) {

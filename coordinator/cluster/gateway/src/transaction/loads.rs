@@ -7,9 +7,8 @@
 
 use super::state::Transaction;
 use super::writes::{TableRows, redefined};
-use crate::groups::{Group, Queues, Reach, Ticket};
+use crate::groups::{Group, HeldRows, Load, Reach};
 use crate::{Cluster, ingest};
-use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use catalog::Gate;
 use cluster::locks::{Mode, Object, Term, Wanted};
@@ -24,26 +23,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Loads share a group if they have the same database, role and shortcuts.
-pub(crate) type LoadQueues = Queues<(String, String, Shortcuts), Vec<HeldRows>, CommitSeq>;
-
-/// It lasts as long as its transaction.
-pub(crate) struct Load {
-    ticket: Ticket<Vec<HeldRows>, CommitSeq>,
-    /// `None` once rows are staged as they come.
-    held: Option<Vec<HeldRows>>,
-    bytes: usize,
-    bytes_max: usize,
-    memory: Vec<Buffered>,
-}
-
-#[derive(Clone)]
-pub(crate) struct HeldRows {
-    table: Arc<TableDef>,
-    rows: RecordBatch,
-    overwrite: Option<Overwrite>,
-}
-
 impl HeldRows {
     fn borrowed(&self) -> TableRows<'_> {
         TableRows { table: &self.table, rows: self.rows.clone(), overwrite: self.overwrite.as_ref() }
@@ -51,15 +30,13 @@ impl HeldRows {
 }
 
 impl Cluster {
-    /// `None` while the cluster cannot commit groups.
-    pub fn reach_of<'a>(&self, mut tables: impl Iterator<Item = &'a TableDef>, members_min: usize) -> Option<Reach> {
+    /// For a write that calls at most so many nodes. `None` while the cluster cannot commit groups.
+    pub fn reach(&self, nodes_max: usize, members_min: usize) -> Option<Reach> {
         let catalog = self.catalog();
-        let nodes_count = match tables.any(|table| table.space_column().is_some()) {
-            true => catalog.nodes().count(),
-            false => catalog.nodes().take(2).count(),
-        };
         let members_min = if proto::test_mode::groups_every_write() { 1 } else { members_min };
-        catalog.allows(Gate::Groups).then_some(Reach { nodes_count, members_min })
+        catalog
+            .allows(Gate::Groups)
+            .then(|| Reach { nodes_count: catalog.nodes().take(nodes_max).count(), members_min })
     }
 }
 
@@ -68,7 +45,9 @@ impl Transaction {
     /// rows after they are staged. Until `commit_load` or `send_load`, it may then hold them back, unchecked against any key.
     pub fn begin_load(&mut self, role: &str, tables: &[&TableDef]) {
         let shortcuts = self.staging.shortcuts;
-        let (Some(first), Some(reach)) = (tables.first(), self.cluster.reach_of(tables.iter().copied(), 2)) else {
+        let is_spread = tables.iter().any(|table| table.space_column().is_some());
+        let reach = self.cluster.reach(if is_spread { usize::MAX } else { Reach::FEW_NODES }, 2);
+        let (Some(first), Some(reach)) = (tables.first(), reach) else {
             return;
         };
         if self.load.is_some() || self.has_changes() || !shortcuts.allows(Shortcut::GroupedWrites) {
@@ -190,7 +169,9 @@ async fn carry(cluster: Arc<Cluster>, shortcuts: Shortcuts, group: Group<Vec<Hel
         // Only a member's own transaction can tell its client that an aggregate will not count its rows.
         match transaction.take_uncounted().is_empty() {
             true => Ok(()),
-            false => Err(Error::unsupported("a group that writes into the history of an aggregate")),
+            false => {
+                Err(Error::new(SqlState::SERIALIZATION_FAILURE, "a group writes into the history of an aggregate"))
+            }
         }
     };
     if group.stage(staging).await.is_none() {

@@ -38,7 +38,6 @@ pub use changes::ChangeView;
 pub use choice::{ReplicaChoice, StatementLinks};
 pub use key_locks::KeyUse;
 pub use keyed::KeyedChange;
-pub(crate) use loads::LoadQueues;
 pub use numbers::SequenceUser;
 pub use savepoint::Savepoint;
 pub use snapshots::ExportedSnapshot;

@@ -2,10 +2,10 @@
 
 use super::free_keys::FreeKeys;
 use super::journal::{Journal, UncheckedWrite};
-use super::loads::Load;
 use super::migration::Effect;
 use super::rewrites::Rewrites;
 use super::watch::Watches;
+use crate::groups::Load;
 use crate::key_cache::OwnKeys;
 use crate::staging::{Staging, Waiter};
 use crate::{Cluster, RowName, RowTurn};

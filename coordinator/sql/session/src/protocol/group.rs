@@ -15,8 +15,8 @@ use crate::statements::gathered::{Batch, Gathered};
 use crate::statements::members::GroupKey;
 use crate::statements::plan::write_of;
 use datafusion::scalar::ScalarValue;
-use gateway::groups::Group;
-use proto::{Error, Result, Shortcut};
+use gateway::groups::{Group, Reach};
+use proto::{Error, Result, Shortcut, SqlState};
 use registry::failover::{lease_lost, unless_ended};
 use service::cancel::unless_cancelled;
 use service::{Outcome, Prepared};
@@ -41,7 +41,7 @@ impl Session {
             && !txn.cluster.has_ended()
             && (self.cursors.is_empty() || plan.only_inserts_values())
             && self.protocol.failed_at.is_none_or(|failed_at| failed_at + EXCLUSION < clock.elapsed());
-        let reach = applies.then(|| txn.cluster.reach_of([plan.table()].into_iter(), JOINED_STATEMENTS_MIN)).flatten();
+        let reach = applies.then(|| txn.cluster.reach(Reach::FEW_NODES, JOINED_STATEMENTS_MIN)).flatten();
         let Some((reach, key)) = reach.and_then(|reach| Some((reach, GroupKey::of(txn, prepared, plan)?))) else {
             return false;
         };
@@ -131,7 +131,7 @@ impl Session {
     }
 
     async fn stage_group(&mut self, own: &Prepared, batch: &mut Batch) -> Result<Vec<(u64, Outcome)>> {
-        let alone = || Error::unsupported("running these statements as a group");
+        let alone = || Error::new(SqlState::SERIALIZATION_FAILURE, "the statements of a group must run alone");
         let ((first, parsed), lease) = (batch.plans[0].clone(), Arc::clone(&self.txn.cluster));
         let notices_count = self.client.notices.len();
         self.txn.catch_up_to_write(&self.client, &mut self.writes, first.table().id).await?;

@@ -154,6 +154,7 @@ impl Session {
         self.autocommit.forget();
         self.protocol.direct_rows = None;
         self.protocol.batch = Default::default();
+        self.txn.is_carrier = false;
         if self.protocol.ticket.take().is_some() {
             self.protocol.failed_at = Some(self.server.clock.elapsed());
         }

@@ -4,6 +4,7 @@ mod atomicity;
 mod chunks;
 mod frames;
 mod gateways;
+mod groups;
 mod leadership;
 mod membership;
 mod numbers;

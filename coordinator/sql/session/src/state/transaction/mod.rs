@@ -148,10 +148,8 @@ impl TransactionState {
     /// Whether the session's settings ask nothing of a commit that a group does not give.
     pub fn may_commit_with_others(&self) -> bool {
         let Characteristics { isolation, read_only, .. } = Characteristics::of_session(&self.variables);
-        isolation == Isolation::ReadCommitted
-            && !(read_only || self.forbids_effects)
-            && !self.variables.has_idempotency_key()
-            && !self.variables.commits_asynchronously()
+        let has_own_commit = self.variables.has_idempotency_key() || self.variables.commits_asynchronously();
+        isolation == Isolation::ReadCommitted && !(read_only || self.forbids_effects || has_own_commit)
     }
 
     /// Lets the rows that come next wait for a group, if they may be all that the transaction writes. The tables are locked.
