@@ -87,13 +87,14 @@ def small_commits_hide_no_mistake(page, server):
     )
     page.set_viewport_size({"width": 360, "height": 740})
     open_commits(page, "stock")
-    counts, oldest = page.locator("#commit-list td.number"), ["0", "1", "2,000", "2,000", "2,000", "0"]
-    expect(counts).to_have_text(["1", "1"] * 50 + oldest)
+    counts = page.locator("#commit-list td.number")
+    oldest = ["0", "1", "1", "2,000", "2,000", "1", "2,000", "0", "1"]
+    expect(counts).to_have_text(["1", "1", "1"] * 50 + oldest)
     expect(page.locator("#commit-extent")).to_contain_text(re.compile(r"53 of 58 commits.*history reaches back \d+ "))
     expect(counts.nth(1)).to_be_in_viewport(ratio=1)
     look(page, "commits-phone")
     page.get_by_role("button", name="Show more").click()
-    expect(counts).to_have_text(["1", "1"] * 55 + oldest)
+    expect(counts).to_have_text(["1", "1", "1"] * 55 + oldest)
     expect(page.get_by_role("button", name="Show more")).to_have_count(0)
 
 

@@ -85,7 +85,7 @@ def a_commit_is_reverted_after_a_confirmation(page: Page, session: Connection) -
     page.locator("#schema summary").filter(has_text=table).click()
     page.locator("#schema details").filter(has_text=table).get_by_role("button", name="Commits").click()
     counts, reverts = page.locator("#commit-list td.number"), page.get_by_role("button", name="Revert")
-    expect(counts).to_have_text(["0", "3", "5", "0"])
+    expect(counts).to_have_text(["0", "3", "1", "5", "0", "1"])
 
     page.once("dialog", lambda dialog: dialog.dismiss())
     reverts.first.click()
@@ -93,12 +93,12 @@ def a_commit_is_reverted_after_a_confirmation(page: Page, session: Connection) -
     page.once("dialog", lambda dialog: dialog.accept())
     reverts.last.click()
     expect(page.locator("#reverted")).to_have_class("bad")
-    expect(counts).to_have_text(["0", "3", "5", "0"])
+    expect(counts).to_have_text(["0", "3", "1", "5", "0", "1"])
     look(page, "revert-refused")
 
     page.once("dialog", lambda dialog: dialog.accept())
     reverts.first.click()
-    expect(counts).to_have_text(["3", "0", "0", "3", "5", "0"])
+    expect(counts).to_have_text(["3", "0", "1", "0", "3", "1", "5", "0", "1"])
     expect(page.locator("#reverted")).to_have_class("good")
     assert session.execute(f"SELECT array_agg(n ORDER BY n) FROM {table}").fetchone() == ([1, 2, 3, 4, 5],)
     look(page, "reverted")
