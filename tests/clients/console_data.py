@@ -23,7 +23,6 @@ def load(page, name, contents):
 
 
 def open_commits(page, table):
-    page.reload()
     page.locator("#schema summary").filter(has_text=table).click()
     page.locator("#schema details").filter(has_text=table).get_by_role("button", name="Commits").click()
 
@@ -66,9 +65,10 @@ def a_revert_brings_back_what_has_cascaded_and_renews_the_result(page, server):
         "INSERT INTO orders VALUES (1), (1), (2)",
         "DELETE FROM customers WHERE id = 1",
     )
+    page.reload()
     follow(page, "sql", text="SELECT count(*) FROM customers")
-    open_commits(page, "customers")
     expect(page.locator("#result td")).to_have_text(["1"])
+    open_commits(page, "customers")
     page.once("dialog", lambda dialog: dialog.accept())
     page.get_by_role("button", name="Revert").first.click()
     expect(page.locator("#result td")).to_have_text(["2"])
@@ -86,6 +86,7 @@ def small_commits_hide_no_mistake(page, server):
         *["UPDATE stock SET amount = amount + 1 WHERE id = 1"] * 55,
     )
     page.set_viewport_size({"width": 360, "height": 740})
+    page.reload()
     open_commits(page, "stock")
     counts = page.locator("#commit-list td.number")
     oldest = ["0", "1", "1", "2,000", "2,000", "1", "2,000", "0", "1"]
