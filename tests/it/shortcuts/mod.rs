@@ -104,7 +104,7 @@ async fn a_server_without_shortcuts_takes_none_and_answers_the_same() {
         assert_eq!(fast, plain);
     }
     assert_eq!(plain.taken(), []);
-    // These need an empty cluster or many clients, and are compared in `backups::segments` and `writing::groups`.
+    // These need an empty cluster or many clients, and are checked in `backups::segments` and `writing::groups`.
     let others = [Shortcut::RestoredSegments, Shortcut::GroupedWrites];
     let all = Shortcut::ALL.iter().copied().filter(|shortcut| !others.contains(shortcut));
     assert_eq!(fast.taken(), all.collect::<Vec<_>>(), "the workload must take each shortcut");
