@@ -4,6 +4,7 @@
 //! nodes a group takes half of them, so one group is filled while another commits. A commit costs more on more nodes, so there a
 //! group takes nearly all. A lone client never waits. Nobody waits for longer than a commit usually takes, for each three nodes.
 
+use crate::ingest::NODE_BYTES;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,8 +13,6 @@ const PATIENCE_PER_NODE: Duration = Duration::from_millis(2);
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 /// A write that takes so many times as long as usual is held up by a lock or by its client.
 const OUTLIER_FACTOR: u32 = 8;
-/// With so many bytes of rows for each node, the fixed cost of a participant no longer matters.
-const NODE_BYTES: usize = 512 << 10;
 const GROUP_BYTES_MAX: usize = 32 << 20;
 const MEMBERS_MAX: usize = 1024;
 

@@ -26,4 +26,5 @@ pub use partitions::{Router, reordered};
 pub use removal::{Addresses, Met, RowSet};
 pub(crate) use route::missing_chunks;
 pub use route::route;
+pub(crate) use scattered::NODE_BYTES;
 pub use scattered::ScatteredRows;

@@ -1,12 +1,13 @@
-//! Makes larger batches of rows that are scattered over time, or over many small batches.
+//! Makes larger batches of rows that are scattered over time, over many nodes, or over many small batches.
 //!
 //! Each chunk's part of a batch is one write, which costs about 1 KiB on the wire and in the log, and 3 KiB in write memory. A batch
-//! that spans hundreds of chunks has only a few rows for each. Large batches in order of time pass without delay.
+//! that spans hundreds of chunks has only a few rows for each. Each node's part is also one call. On a few nodes, large batches in order
+//! of time pass without delay.
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
-use definitions::TableDef;
 use definitions::continuous::times_of;
+use definitions::{Hypertable, TableDef};
 use futures::stream;
 use futures::stream::{BoxStream, StreamExt};
 use proto::budget::Buffered;
@@ -19,6 +20,10 @@ const SAMPLED_ROWS: usize = 256;
 const SLICES_MIN: usize = 8;
 /// With so much for each time slice, the cost of a write no longer matters.
 const SLICE_BYTES: usize = 128 << 10;
+/// With so many bytes of rows for each node, the fixed cost of a call no longer matters.
+pub(crate) const NODE_BYTES: usize = 512 << 10;
+/// The usual batches are large enough for so many nodes.
+const FEW_NODES: usize = 3;
 /// A query's batches are gathered until they have this many rows. A cross join gives a batch for each row of its left side.
 const QUERY_ROWS_MIN: usize = 1024;
 
@@ -30,24 +35,28 @@ pub struct ScatteredRows {
     held_bytes: usize,
     held_rows: usize,
     rows_min: usize,
+    bytes_min: usize,
 }
 
 impl ScatteredRows {
     pub fn new(table: &TableDef) -> ScatteredRows {
         let time = table.time_column().zip(table.hypertable.as_ref());
+        let nodes_count = |it: &Hypertable| Some(usize::from(it.space.as_ref()?.hash_slices).min(it.data_nodes.len()));
+        let nodes_count = table.hypertable.as_ref().and_then(nodes_count).filter(|count| *count > FEW_NODES);
         ScatteredRows {
             time: time.map(|((at, _), hypertable)| (at, hypertable.slicing)),
             held: Vec::new(),
             held_bytes: 0,
             held_rows: 0,
             rows_min: 0,
+            bytes_min: nodes_count.unwrap_or(0) * NODE_BYTES,
         }
     }
 
     /// Gives the batches that are to be written now.
     pub fn push(&mut self, batch: RecordBatch) -> Vec<Result<RecordBatch>> {
         let mut ready = Vec::new();
-        let (wanted_bytes, bytes) = (self.wanted_bytes(&batch), batch.get_array_memory_size());
+        let (wanted_bytes, bytes) = (self.wanted_bytes(&batch).max(self.bytes_min), batch.get_array_memory_size());
         let bytes_max = budget::share(64, 4 << 20..=16 << 20);
         if bytes >= bytes_max || self.held.last().is_some_and(|(last, _)| last.schema_ref() != batch.schema_ref()) {
             ready.extend(self.take());

@@ -24,3 +24,15 @@ async fn small_batches_of_a_query_are_written_together() {
     let found = ScatteredRows::new(&table).gather(stream::iter(given).boxed());
     assert_eq!(found.map(|batch| batch.unwrap().num_rows()).collect::<Vec<_>>().await, [1024, 176]);
 }
+
+#[test]
+fn a_table_on_more_nodes_gets_larger_batches() {
+    let rows_count = |nodes: &[&str]| {
+        let table = conditions(20_000, nodes);
+        let (batch, mut gathered) = (readings(&table, &[(NEW_YEAR_US, 1); 1000]), ScatteredRows::new(&table));
+        (0..1000).find_map(|_| gathered.push(batch.clone()).pop()).unwrap().unwrap().num_rows()
+    };
+    let nodes = ["dn1", "dn2", "dn3", "dn4", "dn5", "dn6"];
+    assert_eq!(rows_count(&nodes[..3]), 1000);
+    assert!(rows_count(&nodes) >= 6 * 10_000);
+}
