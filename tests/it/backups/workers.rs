@@ -9,6 +9,7 @@
 
 use crate::backups::backup::{layers, run};
 use crate::cluster::{Cluster, Machines, Session, Shape, binary, files_below, result_of, scratch_dir, until_true};
+use crate::security::ran;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -124,6 +125,35 @@ async fn every_server_backs_up_its_own_chunks() {
     let expected = session.lines(SUM).await;
     assert_eq!(restored_sum(&machines, leader, "of_command", &[&manual]).await, expected);
     assert_eq!(restored_sum(&machines, leader, "of_policy", &[&daily, "--key-file", &key]).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn workers_use_tls_and_none_writes_with_another_key() {
+    let dir = scratch_dir();
+    let root = dir.path().to_str().unwrap();
+    let [manual, daily, certs] = ["manual", "daily", "certs"].map(|name| format!("{root}/{name}"));
+    let servers = ["--server", "db1,127.0.0.1", "--server", "db2,127.0.0.1", "--server", "db3,127.0.0.1"];
+    ran(&[&["cert", "create", "--dir", &certs], &servers[..]].concat());
+    let keys = ["1", "2", "3"].map(|digit| {
+        std::fs::write(format!("{root}/key{digit}"), digit.repeat(64)).unwrap();
+        format!("{root}/key{digit}")
+    });
+    let (own_cert, own_key) = (format!("{certs}/db{{}}.pem"), format!("{root}/key{{}}"));
+    let (machines, leader, follower) =
+        three(&["--tls", &own_cert, "--backup-to", root, "--backup-key-file", &own_key]).await;
+    let session = machines.until(leader, "SELECT true").await;
+    fill(&session).await;
+
+    until_true("a command with three workers", async || {
+        empty(&manual);
+        command(&machines, follower, &["backup", &manual, "--ca-file", &format!("{certs}/ca.crt")]);
+        workers_count(&manual) == 3
+    })
+    .await;
+    session.run(&format!("CALL run_job({})", session.value(ADD_POLICY).await)).await;
+    assert_eq!(workers_count(&daily), 1);
+    assert_eq!(restored_sum(&machines, leader, "again", &[&daily, "--key-file", &keys[leader]]).await, ROWS);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -122,6 +122,10 @@ async fn each_member_of_a_group_gets_its_own_outcome() {
 async fn random_writes_follow_the_model(observer: &Session, members: Vec<Session>) {
     let (dice, mut clients) = (Dice::from_environment(), Vec::new());
     for (number, session) in (0..).zip(members) {
+        // The plain twin must follow the same model, beside the groups.
+        if [1, CLIENTS_COUNT - 1].contains(&number) {
+            session.run("SET seriatim.disable_shortcuts = 'grouped_writes'").await;
+        }
         let statements = join_all(KINDS.iter().map(|(_, sql)| session.client.prepare(sql))).await;
         let statements = statements.into_iter().map(Result::unwrap).collect();
         clients.push(Client { number, session, statements, dice: dice.split(), model: BTreeMap::new() });
