@@ -1,7 +1,8 @@
-//! Expressions, comparisons of every type, and the moments at which writes read and fire must give the answers of the PostgreSQL 15
-//! that `SERIATIM_REFERENCE` names.
+//! Expressions, comparisons of every type, lists of constants, and the moments at which writes read and fire must give the answers of
+//! the PostgreSQL 15 that `SERIATIM_REFERENCE` names.
 
 mod comparisons;
+mod constants;
 mod forms;
 mod pair;
 mod timing;

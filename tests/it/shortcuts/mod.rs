@@ -3,6 +3,7 @@
 
 mod cache_keys;
 mod catalogs;
+mod constants;
 
 use crate::cluster::{Process, RawClient, Session, binary, connect, free_addrs, scratch_dir};
 use crate::flight::client::Client;

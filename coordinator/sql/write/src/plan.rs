@@ -7,7 +7,7 @@ use crate::context::{ComputedRows, QueryPlan, Session};
 use crate::event::Writing;
 use crate::returning::{Returned, Returning};
 use crate::statements::change::{self, ChangePlan};
-use crate::statements::constants::{Constants, Rows, rows_count};
+use crate::statements::constants::{Constants, Rows, has_clauses, rows_count, shortened};
 use crate::statements::insert::{self, InsertPlan, Way};
 use crate::statements::merge::{self, MergePlan};
 use crate::statements::row_key::RowKey;
@@ -25,6 +25,7 @@ use proto::{Error, Result, Shortcut, SqlState, boxed};
 use service::{Outcome, OutputColumn, Tag};
 use std::sync::Arc;
 use syntax::ast::{InsertStmt, Statement};
+use tree::stack::with_large_stack;
 use types::PgType;
 
 /// Each time somebody else has changed the table, or put another in its place.
@@ -41,10 +42,10 @@ pub struct WritePlan {
     row_key: Option<RowKey>,
     returning: Option<Returning>,
     params: Vec<PgType>,
-    /// `None` for an INSERT of constants, which the binder has not seen, and for a part of another statement.
+    /// `None` for an INSERT of nothing but constants, which the binder has not seen, and for a part of another statement.
     basis: Option<Basis>,
     /// Those of the routine that it is a statement of.
-    variables: Arc<Variables>,
+    pub(crate) variables: Arc<Variables>,
     /// It may call functions that have effects or run statements.
     calls_session: bool,
 }
@@ -84,28 +85,55 @@ pub async fn prepare(
     let constants = session
         .shortcuts()
         .attempt(Shortcut::ConstantInserts, || Constants::of(session.caller(), &catalog, plain?, declared));
-    if let Some((target, constants)) = constants {
-        session.check_writable("INSERT")?;
-        target.check_rights(session).await?;
-        let batching = Batching::of_constants(&target.table);
-        return Ok(WritePlan {
-            has_several_rows: plain.is_some_and(|insert| rows_count(insert) > 1),
-            params: constants.params().to_vec(),
-            calls_session: defines_calls(&target.table),
-            batching,
-            handover: batching.and_then(|_| Handover::of(&target.table, None)),
-            action: Action::Insert(InsertPlan::of_constants(target, constants)),
-            row_key: None,
-            returning: None,
-            basis: None,
-            variables: Arc::clone(variables),
-        });
+    match plain.zip(constants) {
+        Some((insert, (_, constants))) if has_clauses(insert) => {
+            let first_rows = with_large_stack(|| shortened(insert));
+            let (mut write, basis) = Box::pin(bound_write(session, &first_rows, declared, variables)).await?;
+            // Only a query draws numbers for RETURNING.
+            if write.write.drawn().is_empty() {
+                // What the first rows tell about domains and the clock need not hold for the others.
+                write.passed.inserted.clear();
+                let mut plan = plan_of(session, &write, is_for_client, way).await?;
+                let Action::Insert(own) = &mut plan.action else { unreachable!("the statement is an INSERT") };
+                own.take_rows_from(constants);
+                let handover = plan.handover.map(|_| Handover::Rows);
+                return Ok(WritePlan { handover, basis: Some(basis), variables: Arc::clone(variables), ..plan });
+            }
+        }
+        Some((insert, (target, constants))) => {
+            session.check_writable("INSERT")?;
+            target.check_rights(session).await?;
+            let batching = Batching::of_constants(&target.table);
+            return Ok(WritePlan {
+                has_several_rows: rows_count(insert) > 1,
+                params: constants.params().to_vec(),
+                calls_session: defines_calls(&target.table),
+                batching,
+                handover: batching.and_then(|_| Handover::of(&target.table, None)),
+                action: Action::Insert(InsertPlan::of_constants(target, constants)),
+                row_key: None,
+                returning: None,
+                basis: None,
+                variables: Arc::clone(variables),
+            });
+        }
+        None => {}
     }
-    let bind = |environment: &Environment| bind_write(statement, declared, &Environment { variables, ..*environment });
-    let (write, basis) = Box::pin(bound(session, bind)).await?;
-    let basis = Some(basis.with_time(write.reads_zone, write.reads_clock));
+    let (write, basis) = Box::pin(bound_write(session, statement, declared, variables)).await?;
     let plan = plan_of(session, &write, is_for_client, way).await?;
-    Ok(WritePlan { basis, variables: Arc::clone(variables), ..plan })
+    Ok(WritePlan { basis: Some(basis), variables: Arc::clone(variables), ..plan })
+}
+
+async fn bound_write(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+) -> Result<(BoundWrite, Basis)> {
+    let bind = |environment: &Environment| bind_write(statement, declared, &Environment { variables, ..*environment });
+    let (write, basis) = bound(session, bind).await?;
+    let basis = basis.with_time(write.reads_zone, write.reads_clock);
+    Ok((write, basis))
 }
 
 /// The plan of a write that was just bound.

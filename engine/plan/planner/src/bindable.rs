@@ -31,11 +31,20 @@ pub trait Bindable: Send + Sync {
     fn finishing(&self) -> Option<Finishing> {
         None
     }
+
+    /// What [`Bindable::bind`] gives, if that is the same in any environment.
+    fn as_bound(&self) -> Option<&BoundQuery> {
+        None
+    }
 }
 
 impl Bindable for BoundQuery {
     fn bind(&self, _: &Environment) -> Result<BoundQuery> {
         Ok(self.clone())
+    }
+
+    fn as_bound(&self) -> Option<&BoundQuery> {
+        Some(self)
     }
 }
 
@@ -45,6 +54,10 @@ pub struct ForClient<T>(pub T);
 impl<T: Bindable> Bindable for ForClient<T> {
     fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
         self.0.bind(environment)
+    }
+
+    fn as_bound(&self) -> Option<&BoundQuery> {
+        self.0.as_bound()
     }
 
     fn is_for_client(&self) -> bool {

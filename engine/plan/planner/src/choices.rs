@@ -59,7 +59,7 @@ pub(crate) fn analyzed(
 fn join_is_cheaper(sides: &[LogicalPlan; 2], values: &[ScalarValue], scope: &Scope) -> Option<bool> {
     let [outer, inner] = sides.clone().map(|side| filled_in(side, values).ok());
     optimizer::cost::join_is_cheaper(&outer?, &inner?, &|scan: &TableScan| {
-        recall(&scanned_relation(scan)?, scope);
+        scanned_relation(scan).iter().for_each(|relation| recall(relation, scope));
         estimate_with(scan, &[], scope)
     })
 }

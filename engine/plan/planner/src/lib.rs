@@ -17,7 +17,8 @@
 //!
 //! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).
 //!
-//! UPDATE, DELETE and ON CONFLICT are SELECTs too, which yield the addresses of rows ([`target`]).
+//! UPDATE, DELETE and ON CONFLICT are SELECTs too, which yield the addresses of rows ([`target`]). A write's lists of constants become
+//! relations first (`constant_rows`), so that statements with other rows share its plans.
 //!
 //! It is not a catalog, not a store, and takes no snapshot: all of these come in through [`QueryContext`].
 //!
@@ -29,6 +30,7 @@ mod apply;
 mod bindable;
 mod choices;
 pub mod constant_exchange;
+mod constant_rows;
 mod context;
 mod continuous;
 mod cut;

@@ -1,6 +1,9 @@
 //! INSERT … VALUES of nothing but constants and parameters: its cells go straight into columns, without a query. So do
 //! the constants of an UPDATE's SET list.
 //!
+//! Before ON CONFLICT or RETURNING it reads a list of literals, so that the binder needs only the first rows. The planner makes
+//! columns of all other lists of constants, once they are bound (`planner`'s `constant_rows`).
+//!
 //! What it takes must come out as the query would bring it; whatever is in doubt it leaves to the query, above all every
 //! number that does not fit its column, so that errors are worded in one place.
 //!
@@ -21,13 +24,19 @@ use functions::scalar_value::{append_scalar, parse_scalar};
 use proto::{Error, Result};
 use semantics::casts::assigned;
 use std::sync::Arc;
-use syntax::ast::{self, CastForm, Const, Expr, InsertStmt, OverridingKind, QualifiedName, TypeName};
+use syntax::ast::{
+    self, CastForm, Const, Expr, InsertStmt, OverridingKind, QualifiedName, SelectClause, SelectStmt, Statement,
+    TypeName,
+};
 use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
 use types::{ColumnBuilder, DecimalLimits, PgType, TimeContext, parse_decimal, parse_float4, parse_float8};
 
 /// The functions that give the time of the transaction.
 const NOW_FUNCTIONS: [&str; 2] = ["now", "transaction_timestamp"];
+
+/// The binder gets so many rows of a statement with clauses. A single row would be bound as a select list.
+const BOUND_ROWS: usize = 2;
 
 /// How the rows of one statement become rows of its table.
 pub struct Constants {
@@ -68,8 +77,7 @@ impl Constants {
         insert: &InsertStmt,
         declared: &[Option<PgType>],
     ) -> Option<(Target, Constants)> {
-        let is_plain = insert.on_conflict.is_none()
-            && insert.returning.is_empty()
+        let is_plain = (!has_clauses(insert) || rows_count(insert) > BOUND_ROWS)
             && insert.columns.iter().all(|column| column.name.0.len() == 1 && column.subscripts.is_empty());
         let name = Some(&insert.relation.name)
             .filter(|name| is_plain && name.0.len() <= 2)
@@ -94,7 +102,14 @@ impl Constants {
         let mut order = (0..columns.len()).collect::<Vec<_>>();
         order.sort_by_key(|place| columns[*place].position.unwrap_or(usize::MAX));
         let target = Target::inserting(Arc::clone(table), given.iter().map(|at| &table.columns[*at]));
-        Some((target, Constants { name, params: params.into_iter().collect::<Option<_>>()?, columns, order }))
+        let constants = Constants { name, params: params.into_iter().collect::<Option<_>>()?, columns, order };
+        if has_clauses(insert) {
+            // A statement with parameters is bound only once anyway, and the binder knows where a bad literal stands.
+            constants.params.is_empty().then_some(())?;
+            let mut read = Rows::new(table, caller.variables.times(caller.now_us).ok()?, rows_count(insert));
+            constants.append(insert, table, &[], &mut read).ok()?;
+        }
+        Some((target, constants))
     }
 
     pub fn params(&self) -> &[PgType] {
@@ -118,6 +133,27 @@ impl Constants {
         }
         Ok(())
     }
+}
+
+/// Whether anything follows the rows.
+pub fn has_clauses(insert: &InsertStmt) -> bool {
+    insert.on_conflict.is_some() || !insert.returning.is_empty()
+}
+
+/// What the binder needs of a statement with clauses whose rows are [`Constants`].
+pub fn shortened(insert: &InsertStmt) -> Statement {
+    let InsertStmt { with, relation, columns, overriding, source, on_conflict, returning, location } = insert;
+    let first = rows(insert).into_iter().flatten().take(BOUND_ROWS).map(<[Expr]>::to_vec).collect();
+    Statement::Insert(Box::new(InsertStmt {
+        with: with.clone(),
+        relation: relation.clone(),
+        columns: columns.clone(),
+        overriding: *overriding,
+        source: source.as_ref().map(|all| Box::new(SelectStmt::new(SelectClause::Values(first), all.location))),
+        on_conflict: on_conflict.clone(),
+        returning: returning.clone(),
+        location: *location,
+    }))
 }
 
 /// How many rows the statement has, before they are looked at.

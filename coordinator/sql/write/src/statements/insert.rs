@@ -51,6 +51,11 @@ impl InsertPlan {
         InsertPlan { target, source: InsertInput::Constants(constants), event: Event::INSERT, conflict: None }
     }
 
+    /// For the plan of a statement that was bound with only some of these rows.
+    pub(crate) fn take_rows_from(&mut self, constants: Constants) {
+        self.source = InsertInput::Constants(constants);
+    }
+
     pub fn queries(&mut self) -> Vec<&mut QueryPlan> {
         let source = if let InsertInput::Query(plan) = &mut self.source { Some(plan) } else { None };
         source.into_iter().chain(self.conflict.iter_mut().flat_map(Conflict::queries)).collect()

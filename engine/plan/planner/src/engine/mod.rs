@@ -1,4 +1,5 @@
 //! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it.
+//! Statements that write share some of their queries (`writes`, `write_queries`).
 
 mod attempts;
 mod evaluators;
@@ -8,6 +9,8 @@ mod preparing;
 mod queued;
 mod session_calls;
 mod statement_memory;
+mod write_queries;
+mod writes;
 
 pub use prepared::Prepared;
 pub use statement_memory::Memory;
@@ -42,6 +45,7 @@ use resources::workers::Workers;
 use session_calls::{only_calls_first, waits_for_session};
 use statement_memory::StatementMemory;
 use std::sync::Arc;
+use write_queries::WriteQueries;
 
 pub struct QueryResult {
     pub columns: Arc<[OutputColumn]>,
@@ -64,6 +68,7 @@ pub struct Engine {
     /// The prepared scans of PromQL. A role uses about eight of the table of samples. Those of measurements have the second cache,
     /// so that a selector over thousands of tables does not displace the others.
     scans: Arc<[Cache<Scan, Arc<Prepared>>; 2]>,
+    write_queries: Arc<WriteQueries>,
     pub evaluators: Arc<Evaluators>,
     clock: Arc<dyn Clock>,
     queue: Arc<Queue>,
@@ -85,6 +90,7 @@ impl Engine {
             statements,
             statistics,
             scans: Arc::new(std::array::from_fn(|_| Cache::new(Shortcut::StatementCache, Stage::Binding))),
+            write_queries: Arc::new(WriteQueries::new()),
             evaluators: Arc::new(Evaluators::new()),
             queue: Queue::new(options.memory_bytes, Arc::clone(&clock)),
             meter: None,
@@ -153,6 +159,7 @@ impl Engine {
         texts: TextForm,
     ) -> Result<QueryResult> {
         let engine = self.for_query(context);
+        let prepared = &*self.with_rows(prepared, params, context)?;
         let planned = engine.planned(prepared, params, context).await?;
         let calls_session = waits_for_session(&planned.plan);
         let only_calls_first = calls_session && only_calls_first(&planned.plan);
@@ -199,6 +206,7 @@ impl Engine {
         let mut engine = self.for_query(context);
         engine.statistics.is_for_explain = true;
         let started = self.clock.elapsed();
+        let prepared = &*self.with_rows(prepared, params, context)?;
         let planned = self.bounded_async(context, Box::pin(engine.plan(prepared, params, context))).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);

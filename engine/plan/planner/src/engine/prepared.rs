@@ -1,7 +1,8 @@
 //! A prepared statement: its lowered plan, what that depends on, and its cached plans.
 
 use crate::bindable::Bindable;
-use crate::context::{Dependencies, QueryContext, Scope};
+use crate::constant_rows::ConstantRows;
+use crate::context::{Dependencies, QueryContext, Relation, Scope};
 use crate::plan_cache::PlanCache;
 use crate::prepare::OutputColumn;
 use datafusion::common::ScalarValue;
@@ -15,6 +16,7 @@ use semantics::host;
 use semantics::plans::{any_expr, any_node};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tree::RelationName;
 use types::{PgType, Zone};
 
 /// So many answers in a row are likely to include all of one run.
@@ -42,6 +44,18 @@ pub struct Prepared {
     pub(super) reads_parameters: bool,
     /// The memory for optimizing its plan.
     pub(super) plan_bytes: usize,
+    /// The lists that were taken out of `query`, and the relations that stand for them. These have rows only in the copy of a run.
+    pub(super) constants: Option<Arc<Constants>>,
+    pub(super) relations: Vec<(RelationName, Relation)>,
+    /// Other statements share its cached plans.
+    pub(super) is_kept: bool,
+}
+
+/// What was taken out of a prepared query.
+pub(super) struct Constants {
+    pub rows: ConstantRows,
+    /// The query as it was bound.
+    pub whole: Arc<dyn Bindable>,
 }
 
 impl Prepared {
@@ -83,7 +97,8 @@ impl Prepared {
 
     /// For sessions that would have prepared it under the same settings, and run it again and again.
     pub fn shared(self) -> Prepared {
-        Prepared { fresh: None, cache: Arc::new(PlanCache::expecting_runs()), ..self }
+        let cache = if self.is_kept { Arc::clone(&self.cache) } else { Arc::new(PlanCache::expecting_runs()) };
+        Prepared { fresh: None, cache, ..self }
     }
 
     pub(super) fn holds_for(&self, settings: &Settings) -> bool {
@@ -102,6 +117,7 @@ impl Prepared {
         scope.context.settings.decimal_extract = self.settings.settings().decimal_extract;
         scope.finishing = self.query.finishing();
         scope.small_answers = Some(Arc::clone(&self.small_answers));
+        self.relations.iter().cloned().for_each(|(name, relation)| scope.bring(name, relation));
         Arc::new(scope)
     }
 

@@ -3,7 +3,7 @@
 use super::planning::state;
 use super::{Engine, Prepared};
 use crate::bindable::{Bindable, Written};
-use crate::context::{Dependencies, QueryContext, Scope};
+use crate::context::{Dependencies, QueryContext, Relation, Scope};
 use crate::prepare::Planner;
 use crate::prometheus::Scan;
 use binder::Environment;
@@ -14,6 +14,7 @@ use proto::metrics::METRICS;
 use semantics::plans::size::plan_bytes;
 use std::sync::Arc;
 use syntax::ast::Statement;
+use tree::RelationName;
 use tree::stack::with_large_stack;
 use types::PgType;
 
@@ -38,7 +39,21 @@ impl Engine {
     /// # Errors
     /// As [`Engine::prepare`].
     pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
+        match self.prepare_of_write(&query, context)? {
+            Some(prepared) => Ok(prepared),
+            None => self.prepare_anew(query, Vec::new(), context),
+        }
+    }
+
+    /// The query may read these `relations` beside those of the context.
+    pub(super) fn prepare_anew(
+        &self,
+        query: Arc<dyn Bindable>,
+        relations: Vec<(RelationName, Relation)>,
+        context: &QueryContext,
+    ) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
+        relations.iter().cloned().for_each(|(name, relation)| scope.bring(name, relation));
         let state = state(&scope, &self.limited(scope.context.settings.quota.as_ref()).runtime);
         METRICS.bindings.add(1);
         self.bounded(context, || {
@@ -56,6 +71,9 @@ impl Engine {
                 settings: Arc::new(context.settings.key(Stage::Binding)),
                 now_us: planned.reads_clock.then_some(context.settings.now_us),
                 reads_parameters: planned.reads_parameters,
+                constants: None,
+                relations,
+                is_kept: false,
             })
         })
     }

@@ -5,13 +5,15 @@
 //! because its plan would tell about them.
 
 use super::provider::{Located, scanned_relation, scanned_table};
+use super::references::name_of;
+use crate::constant_rows::is_constant_relation;
 use crate::context::{Relation, Scope, StatisticsAccess};
 use crate::parameters::TemplateValues;
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, TableScan};
-use exec::fragment::estimate::Estimate;
+use exec::fragment::estimate::{Confidence, Estimate};
 use optimizer::cost::{Demand, Freshness};
 use optimizer::rewrites::joins::join_windows::partition_keys;
 use optimizer::rewrites::stages;
@@ -93,7 +95,12 @@ pub(crate) fn estimate(scan: &TableScan, session: &dyn Session, scope: &Scope) -
 }
 
 pub(crate) fn estimate_with(scan: &TableScan, values: &[ScalarValue], scope: &Scope) -> Option<Estimate> {
-    let (name, schema) = (scanned_relation(scan)?, scan.projected_schema.as_arrow());
+    let schema = scan.projected_schema.as_arrow();
+    let Some(name) = scanned_relation(scan) else {
+        let name = Some(name_of(&scan.table_name)).filter(is_constant_relation)?;
+        let Relation::Rows(rows) = scope.relation(&name)? else { return None };
+        return Some(Estimate::of_rows(rows.num_rows() as f64, schema, Confidence::Counted));
+    };
     Located::of(&name, schema, &scan.filters, None, values, scope).ok()?.source.estimate.map(Arc::unwrap_or_clone)
 }
 
