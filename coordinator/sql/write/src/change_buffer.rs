@@ -23,6 +23,8 @@ pub(crate) struct Effects {
     /// Each removed row gets a successor with the same unique keys. Otherwise a new row may take the key of a row that the
     /// statement has yet to remove, so all new rows wait.
     pub keeps_keys: bool,
+    /// Each new row has the values of its predecessor in all exclusion constraints and deferrable keys, so it needs no check.
+    pub keeps_exclusions: bool,
     /// Triggers, checks or policies may run queries on the way. What they see must not depend on sizes, so everything waits for `finish`.
     pub runs_queries: bool,
 }
@@ -107,6 +109,15 @@ impl ChangeBuffer {
 
     /// All removals so far, and then `added`.
     async fn stage(&mut self, transaction: &mut Transaction, added: Spool) -> Result<()> {
+        let first = transaction.unchecked_count();
+        self.send(transaction, added).await?;
+        if self.effects.keeps_exclusions {
+            transaction.set_checked(first);
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, transaction: &mut Transaction, added: Spool) -> Result<()> {
         self.has_staged = true;
         let (mut removed, mut added) = (self.removed.take().portions(), added.portions());
         let mut next = added.next().await?;

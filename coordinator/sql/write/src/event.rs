@@ -87,6 +87,13 @@ impl Event {
         }
     }
 
+    /// Whether no row gets new values in an exclusion constraint or a deferrable key.
+    pub fn keeps_exclusions(&self, table: &TableDef) -> bool {
+        let is_read = |column: &ColumnDef| table.exclusions().any(|index| index.reads(column.id));
+        let may_change = |column: &ColumnDef| is_read(column) && table.may_change(column, &self.set);
+        self.writing == Writing::Update && !self.may_change_any(table) && !table.columns.iter().any(may_change)
+    }
+
     /// The positions of the columns whose old values the writer needs: all, or those of the keys that may change.
     pub fn old_columns(&self, table: &TableDef) -> Vec<usize> {
         // The foreign keys of a row are checked if it moves to another partition.

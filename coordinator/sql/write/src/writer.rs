@@ -138,7 +138,9 @@ impl Writer {
             (self.staging, self.stages_each) = (Staging::Nowhere(session.spool()), false);
         } else if removes {
             let keeps_keys = self.events.iter().all(|event| event.keeps_keys);
-            let effects = Effects { keeps_keys, runs_queries: self.runs_queries };
+            let keeps_exclusions =
+                matches!((events, self.events.len()), ([only], 1) if only.keeps_exclusions(&self.table));
+            let effects = Effects { keeps_keys, keeps_exclusions, runs_queries: self.runs_queries };
             self.staging = Staging::Buffered(Box::new(ChangeBuffer::new(session, Arc::clone(&self.table), effects)));
             self.stages_each &= self.may_stage_early(events);
         }

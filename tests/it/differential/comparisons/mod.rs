@@ -11,11 +11,21 @@ const SETUP: &str = "SET TIME ZONE 'UTC';
     CREATE TYPE place AS (room text, floor integer);
     CREATE TYPE floatrange AS RANGE (subtype = float8)";
 
-/// Some types cannot be in a key, so this alone may be refused.
-const UNIQUE_KEY: &str = "CREATE TABLE k (LIKE s, UNIQUE (c));
+/// Some types cannot be in a key, so these alone may be refused. A deferrable key looks up one value, a list, or many by a join.
+const KEYS: [&str; 2] = [
+    "CREATE TABLE k (LIKE s, UNIQUE (c));
     INSERT INTO k SELECT * FROM s ORDER BY id ON CONFLICT DO NOTHING;
     SELECT id, c FROM k ORDER BY id;
-    DROP TABLE k";
+    DROP TABLE k",
+    "CREATE TABLE k (LIKE s, n int, UNIQUE (c, n) DEFERRABLE);
+    DO $$ DECLARE first int; size int; BEGIN
+        FOREACH size IN ARRAY '{1,3,70}'::int[] LOOP FOR first IN SELECT id FROM s ORDER BY id LOOP BEGIN
+            INSERT INTO k SELECT s.*, 100 * size + n FROM s, generate_series(1, size) n WHERE id = first;
+        EXCEPTION WHEN unique_violation THEN END; END LOOP; END LOOP;
+    END $$;
+    SELECT id, count(*) FROM k GROUP BY id ORDER BY id;
+    DROP TABLE k",
+];
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
@@ -31,8 +41,8 @@ async fn every_operator_compares_every_type_as_postgres_does() {
         let parts: Vec<&str> = line.split(" | ").collect();
         let table = table(parts[0], &parts[2..]);
         assert_eq!(ask(&table, &table), [Ok(Vec::new()), Ok(Vec::new())], "{line}");
-        for operator in operators.iter().copied().chain([UNIQUE_KEY]) {
-            let is_key = operator == UNIQUE_KEY;
+        for operator in operators.iter().copied().chain(KEYS) {
+            let is_key = KEYS.contains(&operator);
             let (ours, theirs) = operator.split_once(" <=> ").unwrap_or((operator, operator));
             let [sql, theirs] = [ours, theirs].map(|form| if is_key { form.to_owned() } else { query(form, parts[1]) });
             // PostgreSQL lacks some pairs, such as the `sum` of texts.

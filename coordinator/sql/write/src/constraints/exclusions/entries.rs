@@ -5,12 +5,13 @@
 //! ```
 
 use crate::assign::internal;
+use crate::context::Session;
 use crate::expressions::{reader, row_of};
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
 use cluster::locks::KeyRange;
 use definitions::{ExclusionOperator, IndexDef, IndexItem, Settings, TableDef};
-use lowering::{Evaluator, Surroundings, fitted_array};
+use lowering::{Surroundings, fitted_array};
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 use tree::{Builder, Case, Column, Expr, ExprKind, Stored, StoredColumn};
@@ -68,10 +69,15 @@ impl Exclusion {
         self.items.iter().map(guarded).collect()
     }
 
+    /// The item for a condition. A column needs no guard, and scans can use it only without one.
+    pub fn compared_item(&self, at: usize) -> Expr {
+        if self.items[at].as_column().is_some() { self.items[at].clone() } else { self.guarded_items().swap_remove(at) }
+    }
+
     /// `rows` have the table's columns.
-    pub fn entries_of_rows(&self, rows: &RecordBatch) -> Result<Entries> {
-        let settings = Settings::default();
-        let evaluator = Evaluator::new(&self.guarded_items(), &self.row, &settings)?;
+    pub fn entries_of_rows(&self, session: &Session, rows: &RecordBatch) -> Result<Entries> {
+        let settings = Settings { shortcuts: session.shortcuts(), ..Settings::default() };
+        let evaluator = session.server().engine.evaluators.compiled(&self.guarded_items(), &self.row, &settings)?;
         self.entries(&evaluator.evaluate(rows, &Surroundings::alone(&settings))?)
     }
 

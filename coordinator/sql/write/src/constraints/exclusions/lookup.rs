@@ -1,9 +1,15 @@
 //! The query for the rows that new ones may conflict with. It reads all rows, whatever privileges and policies say.
+//!
+//! Few keys are parameters of a condition, so that the plan and its fragments are cached. More are joined with the table.
 
 use super::entries::{Entries, Exclusion};
-use crate::constraints::key_lookups::prepared;
+use crate::assign::internal;
+use crate::constraints::key_lookups::{equal, prepared};
 use crate::context::{Session, View};
+use crate::expressions::{incoming, schema_of};
 use crate::target::Target;
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
+use arrow::compute::filter;
 use binder::BoundQuery;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
@@ -14,16 +20,21 @@ use proto::{Error, Result};
 use service::RowStream;
 use std::sync::Arc;
 use tree::signatures::resolve_operator;
-use tree::{Builder, Call, Comparison, Expr, ExprKind, FromItem, Query, RelationName, SortKey, Test};
+use tree::{
+    Builder, Call, Comparison, Expr, ExprKind, FromItem, Query, RelationName, SortKey, Subquery, SubqueryKind, Test,
+};
 use types::range::Range;
 use types::{Formatter, PgType};
 
-/// Up to this many different values of a column are looked for one by one. Of more, their range is.
+/// A list of parameters repeats its last key up to the next of these lengths. They are few, because each needs its own plan.
+const LENGTHS: [usize; 4] = [1, 4, 16, 64];
+/// Beside a join, up to this many different values of a column exclude chunks one by one. Of more, their range does.
 const VALUES_FEW: usize = 64;
 
 /// The rows to read. The query may return others too.
 pub(super) struct Nearby {
-    keys: Vec<Narrowing>,
+    /// The position of each item with `=`, and its values.
+    keys: Vec<(usize, ArrayRef)>,
     /// Their periods overlap it.
     hull: Range,
 }
@@ -39,13 +50,52 @@ impl Nearby {
         Nearby { keys: Vec::new(), hull }
     }
 
-    pub fn of(exclusion: &Exclusion, entries: &Entries) -> Nearby {
-        let items = exclusion.items.iter().enumerate().filter(|(at, _)| !exclusion.is_period(*at));
-        let keys = items.filter(|(_, item)| item.ty.folding().is_none()).filter_map(|(at, item)| {
+    pub fn of(exclusion: &Exclusion, entries: &Entries) -> Result<Nearby> {
+        let may_conflict = entries.ranges.iter().map(|range| Some(range.is_some())).collect::<BooleanArray>();
+        let key = |at: usize| filter(&entries.values[at], &may_conflict).map(|values| (at, values)).map_err(internal);
+        let keys = (0..exclusion.items.len()).filter(|at| !exclusion.is_period(*at)).map(key);
+        Ok(Nearby { keys: keys.collect::<Result<_>>()?, hull: entries.hull.clone() })
+    }
+
+    /// For each item, that it is among its values. `None` if they are too many.
+    fn lists(&self, exclusion: &Exclusion, parameters: &mut Parameters) -> Result<Option<Vec<Expr>>> {
+        let count = self.keys.first().map_or(0, |(_, values)| values.len());
+        let Some(length) = LENGTHS.into_iter().find(|length| *length >= count) else { return Ok(None) };
+        let mut conditions = Vec::new();
+        for (at, values) in &self.keys {
+            let (value, mut items) = (Box::new(exclusion.compared_item(*at)), Vec::new());
+            for row in 0..length {
+                let key = ScalarValue::try_from_array(values, row.min(count - 1)).map_err(to_error)?;
+                items.push(parameters.add(&value.ty.without_modifiers(), key));
+            }
+            conditions.push(Expr::condition(match length {
+                1 => ExprKind::Compare { left: value, op: Comparison::Eq, right: Box::new(items.remove(0)) },
+                _ => ExprKind::InList { value, items, negated: false },
+            }));
+        }
+        Ok(Some(conditions))
+    }
+
+    /// That the items equal those of an incoming row, and these rows.
+    fn joined(&self, exclusion: &Exclusion, builder: &mut Builder) -> Result<(Expr, RecordBatch)> {
+        let items = self.keys.iter().map(|(at, _)| exclusion.compared_item(*at)).collect::<Vec<_>>();
+        let columns = items.iter().map(|item| builder.column("key", item.ty.clone())).collect::<Vec<_>>();
+        let values = self.keys.iter().map(|(_, values)| Arc::clone(values)).collect();
+        let rows = RecordBatch::try_new(schema_of(&columns), values).map_err(internal)?;
+        let equalities = items.into_iter().zip(&columns).map(|(item, key)| equal(item, key.read()));
+        let condition = Expr::all(equalities.collect::<Result<_>>()?);
+        let from = FromItem::relation("n", RelationName::INCOMING, columns);
+        let query = builder.select(vec![Expr::boolean(true)], Some(from), Some(condition));
+        Ok((Expr::condition(ExprKind::Subquery(Box::new(Subquery { kind: SubqueryKind::Exists, query }))), rows))
+    }
+
+    fn narrowings(&self, exclusion: &Exclusion) -> Vec<Narrowing> {
+        let narrowing = |(at, values): &(usize, ArrayRef)| {
+            let item = Some(&exclusion.items[*at]).filter(|item| item.ty.folding().is_none())?;
             let column = exclusion.row.iter().find(|column| item.as_column() == Some(column.id))?;
-            Narrowing::to(&column.name, &entries.values[at], VALUES_FEW)
-        });
-        Nearby { keys: keys.collect(), hull: entries.hull.clone() }
+            Narrowing::to(&column.name, values, VALUES_FEW)
+        };
+        self.keys.iter().filter_map(narrowing).collect()
     }
 }
 
@@ -59,10 +109,19 @@ pub(super) async fn sorted_values(
     if nearby.hull.is_empty() {
         return Ok(futures::stream::empty().boxed());
     }
-    let mut parameters = Parameters::default();
-    let query = sorted_query(exclusion, near(exclusion, &nearby.hull, &mut parameters)?);
+    let (mut parameters, mut builder) = (Parameters::default(), Builder::after(&exclusion.row));
+    let mut conditions = near(exclusion, &nearby.hull, &mut parameters)?;
+    let (mut only, mut keys) = (Vec::new(), Vec::new());
+    if let Some(lists) = nearby.lists(exclusion, &mut parameters)? {
+        conditions.extend(lists);
+    } else {
+        let (condition, rows) = nearby.joined(exclusion, &mut builder)?;
+        conditions.push(condition);
+        (only, keys) = (nearby.narrowings(exclusion), incoming(rows));
+    }
+    let query = sorted_query(exclusion, conditions, builder);
     let (target, catalog) = (Target::of_system(Arc::clone(&exclusion.table), "r"), session.catalog().await);
-    let whole = vec![target.relation(&catalog, Vec::new())];
+    let whole = [vec![target.relation(&catalog, Vec::new())], keys.clone()].concat();
     let query = BoundQuery { parameters: parameters.types, ..BoundQuery::of(query) };
     let plan = prepared(session, &exclusion.table, query, &whole).await?;
     let (view, catalog) = match visibility {
@@ -71,11 +130,11 @@ pub(super) async fn sorted_values(
             session.transaction().lock().await.newest().await.map(|(at, newest)| (View::At(at), newest))?
         }
     };
-    session.query(&plan, &parameters.values, &vec![target.relation(&catalog, nearby.keys)], view).await
+    keys.push(target.relation(&catalog, only));
+    session.query(&plan, &parameters.values, &keys, view).await
 }
 
-fn sorted_query(exclusion: &Exclusion, mut conditions: Vec<Expr>) -> Query {
-    let mut builder = Builder::after(&exclusion.row);
+fn sorted_query(exclusion: &Exclusion, mut conditions: Vec<Expr>, mut builder: Builder) -> Query {
     let address = ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8));
     let from =
         FromItem::relation("r", RelationName::Target(exclusion.table.id), [&exclusion.row[..], &address].concat());

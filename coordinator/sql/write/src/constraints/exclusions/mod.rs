@@ -4,7 +4,8 @@
 //! (`lookup`), and compares neighbors. It reads the newest snapshot at every isolation level, together with its transaction's own
 //! rows. Of two transactions whose rows conflict, the second gets its lock only when the first is visible or rolled back.
 //!
-//! There is no index, so each statement scans the segments that their statistics do not rule out.
+//! There is no index, so each statement scans the segments that their statistics do not rule out. An UPDATE that sets none of
+//! the columns of such constraints is not checked.
 
 mod entries;
 mod lookup;
@@ -36,13 +37,13 @@ pub(super) async fn check(session: &mut Session, exclusion: &Exclusion, written:
     let (nearby, ranges) = match written {
         None => (Nearby::overlapping(Range::UNBOUNDED), None),
         Some(batches) if batches.iter().map(RecordBatch::num_rows).sum::<usize>() <= LOCKED_ROWS_MAX => {
-            let entries = exclusion.entries_of_rows(&concat(&table.schema(), batches)?)?;
-            (Nearby::of(exclusion, &entries), Some(entries.ranges.into_iter().flatten().collect::<Vec<_>>()))
+            let entries = exclusion.entries_of_rows(session, &concat(&table.schema(), batches)?)?;
+            (Nearby::of(exclusion, &entries)?, Some(entries.ranges.into_iter().flatten().collect::<Vec<_>>()))
         }
         Some(batches) => {
             let mut hull = Range::EMPTY;
             for rows in batches {
-                hull = hull.merge(&exclusion.entries_of_rows(rows)?.hull);
+                hull = hull.merge(&exclusion.entries_of_rows(session, rows)?.hull);
                 tokio::task::yield_now().await;
             }
             (Nearby::overlapping(hull), None)
@@ -166,8 +167,8 @@ impl Arbiter {
     ) -> Result<Arbiter> {
         let (exclusion, memory) = (Exclusion::new(table, index)?, session.engine().memory("changed rows"));
         memory.grow(rows.num_rows() * ENTRY_BYTES)?;
-        let entries = exclusion.entries_of_rows(rows)?;
-        let (nearby, Entries { ranges, .. }) = (Nearby::of(&exclusion, &entries), entries);
+        let entries = exclusion.entries_of_rows(session, rows)?;
+        let (nearby, Entries { ranges, .. }) = (Nearby::of(&exclusion, &entries)?, entries);
         let mut stored = lookup::sorted_values(session, &exclusion, nearby, Visibility::Statement).await?;
         let (mut meets_stored, mut has_ended) = (vec![false; ranges.len()], false);
         while !has_ended {
