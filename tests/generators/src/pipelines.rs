@@ -1,5 +1,5 @@
 //! Pipelines of writes with errors in their middle. The product runs them as batches, and each statement must still get the tag, the
-//! rows and the error that PostgreSQL gives it.
+//! rows and the error that it gets from PostgreSQL, or when it runs by itself.
 
 use crate::budget::Budget;
 use crate::connection::{Connection, PATIENCE, Row, Server, Status};
@@ -49,11 +49,13 @@ const CONFLICTS: [&str; 8] = [
     " ON CONFLICT (id, time) DO UPDATE SET v = $v",
     " ON CONFLICT (id, time) DO UPDATE SET tag = $f WHERE t.v > $v",
 ];
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 10] = [
     "UPDATE t SET v = $v WHERE id = $i AND time = $t",
     "UPDATE t SET v = v + $v, tag = $f WHERE time = $t AND id = $i::bigint",
     "UPDATE t SET tag = 'x' WHERE id = $i AND time = '2024-01-01' AND v < $v",
     "UPDATE t SET v = v / $v WHERE id = $i AND time = $t",
+    "UPDATE t SET v = (v + $v) % 1000, tag = left(tag || $f, 4) WHERE id = $i::int % 3 AND time = '2024-01-01'",
+    "UPDATE t SET v = $v WHERE id = 1 AND time = '2024-01-01' AND v % 3 > 0",
     "UPDATE t SET id = $i WHERE id = $i AND time = $t",
     "DELETE FROM t WHERE id = $i AND time = $t",
     "DELETE FROM t WHERE id = $i AND time = $t AND v > $v",
@@ -81,13 +83,29 @@ struct Observed {
 /// # Panics
 /// At the first difference, and if no pipeline has failed in its middle.
 pub fn search(product: &Server, postgres: &Server, budget: Budget) {
-    let name = format!("pipelines_{}", std::process::id());
-    let open = |database: &str| [product, postgres].map(|server| Connection::open(server, database).expect("it is up"));
-    let (mut admins, mut statements, mut late_errors) = (open("postgres"), 0, 0);
+    compare([product, postgres], "", budget);
+}
+
+/// As [`search`], but the reference is the product without batches and writes by key.
+pub fn search_shortcuts(product: &Server, budget: Budget) {
+    compare([product, product], "SET seriatim.disable_shortcuts = 'pipelined_inserts,writes_by_key'", budget);
+}
+
+/// The session of the second server begins with `setup`.
+fn compare(servers: [&Server; 2], setup: &str, budget: Budget) {
+    let names = [0, 1].map(|side| format!("pipelines_{}_{side}", std::process::id()));
+    let open = |side: usize, database: &str| Connection::open(servers[side], database).expect("it is up");
+    let (mut admins, mut statements, mut late_errors) = ([0, 1].map(|side| open(side, "postgres")), 0, 0);
+    let mut on_databases = |command: &str| {
+        for (admin, name) in admins.iter_mut().zip(&names) {
+            admin.run(&format!("{command} DATABASE {name}"));
+        }
+    };
     for seed in budget.seeds() {
         let dice = Dice::new(seed);
-        run_on_both(&mut admins, &format!("CREATE DATABASE {name}"));
-        let mut sides = open(&name);
+        on_databases("CREATE");
+        let mut sides = [0, 1].map(|side| open(side, &names[side]));
+        sides[1].run(setup);
         let definitions = define(&dice, &mut sides);
         for number in 1..=PIPELINES {
             // A batch that fails has drawn numbers for all its rows, as a sequence with a cache would.
@@ -103,7 +121,7 @@ pub fn search(product: &Server, postgres: &Server, budget: Budget) {
             late_errors += usize::from(ours.code.is_some() && !ours.results.is_empty());
         }
         drop(sides);
-        run_on_both(&mut admins, &format!("DROP DATABASE {name}"));
+        on_databases("DROP");
     }
     println!("{statements} statements succeeded, and {late_errors} pipelines failed in their middle");
     assert!(late_errors > 0);
@@ -138,7 +156,7 @@ fn series(dice: &Dice) -> Series {
         sql = format!("{sql}${}{}", letters.len(), &part[1..]);
     }
     // With few ids, statements meet each other's rows.
-    let (ids, runs) = (dice.pick(&[6, 30, 30, 1000]), dice.pick(&[1, 2, 3, 5, 8, 40]));
+    let (ids, runs) = (dice.pick(&[2, 6, 30, 30, 1000]), dice.pick(&[1, 2, 3, 5, 8, 40]));
     // Which of two errors in one statement comes first is not promised, so only one with a single row gets a bad value.
     let bad_run = (dice.one_in(4) && !sql.contains("), (")).then(|| (dice.below(runs), dice.below(letters.len())));
     let row = |run| {

@@ -115,14 +115,12 @@ impl Batching {
         // An update that frees a key would let an earlier statement take it.
         let keeps_keys = set.is_none() || event.keeps_keys(table);
         (keeps_keys && treats_rows_apart(table, &event) && values().all(is_pure)).then_some(())?;
-        if values().any(reads_parameter) {
-            return Some(Batching::Joined);
-        }
-        matches!(write.action, Action::Insert(_)).then_some(Batching::Rows)
+        let only_proposes = matches!(write.action, Action::Insert(_)) && !values().any(reads_parameter);
+        Some(if only_proposes { Batching::Rows } else { Batching::Joined })
     }
 }
 
-/// The positions of the columns of a unique key, and the inputs that the condition equates them with. Constants are left out.
+/// The positions of the columns of a unique key, and the values that the condition equates them with. These read no column.
 pub(crate) fn key_values<'a>(table: &TableDef, target: &Target, change: &'a Change) -> Option<Vec<(usize, &'a Expr)>> {
     (change.cursor.is_none() && change.from == target.source()).then_some(())?;
     let mut parts = Vec::new();
@@ -134,14 +132,12 @@ pub(crate) fn key_values<'a>(table: &TableDef, target: &Target, change: &'a Chan
         });
         let mut own =
             sides.flatten().filter(|(column, _)| unwidened(column).as_column() == Some(target.columns[at].id));
-        own.find(|(_, value)| is_input(value) || value.as_constant().is_some()).map(|(_, value)| (at, value))
+        own.find(|(_, value)| !reads_column(value)).map(|(_, value)| (at, value))
     };
-    let mut values: Vec<_> = table
+    table
         .valid_keys()
         .filter(|key| key.computed.is_none())
-        .find_map(|key| key_positions(table, key)?.into_iter().map(value_of).collect())?;
-    values.retain(|(_, value)| is_input(value));
-    (!values.is_empty()).then_some(values)
+        .find_map(|key| key_positions(table, key)?.into_iter().map(value_of).collect())
 }
 
 /// Without a cast that keeps the value.
@@ -216,6 +212,12 @@ pub(crate) fn is_input(expr: &Expr) -> bool {
         ExprKind::Cast(inner, _) => is_input(inner),
         kind => matches!(kind, ExprKind::Parameter(_)),
     }
+}
+
+fn reads_column(expr: &Expr) -> bool {
+    let mut reads = false;
+    expr.visit(&mut |part| reads |= part.as_column().is_some());
+    reads
 }
 
 fn reads_parameter(expr: &Expr) -> bool {

@@ -213,6 +213,10 @@ impl Transaction {
         self.set_waiting(false);
     }
 
+    pub fn is_group(&self) -> bool {
+        self.members_count > 0
+    }
+
     /// A place at the end of the queue at these rows.
     pub fn join_queue(&self, row: RowName) -> RowTurn {
         self.cluster.locks.join_queue(row, self.id.number, self.owner)

@@ -5,6 +5,7 @@
 //! ```
 //! In `ON CONFLICT DO UPDATE` they become further columns of `excluded`.
 
+use super::repeated_keys::{Clauses, Incoming, RepeatedKeys, declined};
 use crate::basis::bound;
 use crate::batching::{is_input, key_values};
 use crate::context::Session;
@@ -13,6 +14,7 @@ use crate::plan::WritePlan;
 use crate::statements::change::{self, ChangePlan};
 use crate::statements::conflict::Conflict;
 use crate::target::Target;
+use crate::writer::Writer;
 use binder::{Environment, bind_write};
 use proto::{Error, Result};
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub(crate) struct JoinedPlan {
     /// They are computed for each statement, so a value that does not fit its column fails even if no row is found.
     pub inputs: ParameterExpressions,
     pub action: JoinedAction,
+    repeated: Option<RepeatedKeys>,
 }
 
 pub(crate) enum JoinedAction {
@@ -68,31 +71,50 @@ impl JoinedPlan {
         let builder = Builder::after(&bound.write.target.address);
         let mut inputs = Inputs { builder, values: Vec::new(), columns: Vec::new() };
         let other_kind = || Error::internal("a batch has another kind of statement than its plan");
-        let action = match bound.write.action.clone() {
+        let (action, repeated) = match bound.write.action.clone() {
             Action::Insert(insert) => {
                 let mut clause = insert.conflict.ok_or_else(other_kind)?;
                 let update = clause.update.as_mut().ok_or_else(other_kind)?;
                 inputs.replace(update.set.iter_mut().map(|(_, value)| value).chain(&mut update.condition));
-                JoinedAction::Upsert(Box::new(
-                    Conflict::prepare(session, &bound, &clause, &target, &inputs.columns).await?,
-                ))
+                let update = update.clone();
+                let conflict = Conflict::prepare(session, &bound, &clause, &target, &inputs.columns).await?;
+                let clauses = conflict.updated_key().map(|key| Clauses {
+                    incoming: [update.excluded.clone(), inputs.columns.clone()].concat(),
+                    key: key.into_iter().map(|at| (at, at)).collect(),
+                    condition: update.condition.as_ref(),
+                    set: Some(&update.set[..]),
+                });
+                let repeated = clauses.map(|clauses| RepeatedKeys::of(&bound, &target, clauses)).transpose()?;
+                (JoinedAction::Upsert(Box::new(conflict)), repeated.flatten())
             }
             Action::Change(mut own) => {
                 let key = key_values(&target.table, &bound.write.target, &own).ok_or_else(other_kind)?;
-                let key = key.into_iter().map(|(at, value)| (at, inputs.position(value))).collect();
+                let key = key.into_iter().map(|(at, value)| (at, inputs.position(value))).collect::<Vec<_>>();
                 inputs.replace(own.set.iter_mut().flatten().map(|(_, value)| value).chain(&mut own.filter));
+                let (incoming, condition) = (inputs.columns.clone(), own.filter.as_ref());
+                let clauses = Clauses { incoming, key: key.clone(), condition, set: own.set.as_deref() };
+                let repeated = RepeatedKeys::of(&bound, &target, clauses)?;
                 inputs.columns.push(inputs.builder.column(NUMBER, PgType::Int8));
                 let incoming = FromItem::relation("incoming", RelationName::INCOMING, inputs.columns.clone());
                 own.from = FromItem::join(JoinKind::Inner, incoming, own.from, own.filter.take());
-                JoinedAction::Change(
-                    Box::new(change::prepare(session, &bound, &own, target, &inputs.columns).await?),
-                    key,
-                )
+                let change = change::prepare(session, &bound, &own, target, &inputs.columns).await?;
+                (JoinedAction::Change(Box::new(change), key), repeated)
             }
             Action::Merge(_) => return Err(other_kind()),
         };
         let inputs = ParameterExpressions::new(session, inputs.values, &parameters)?;
-        Ok(JoinedPlan { of: Arc::clone(plan), inputs, action })
+        Ok(JoinedPlan { of: Arc::clone(plan), inputs, action, repeated })
+    }
+
+    /// As [`RepeatedKeys::run`].
+    pub(super) async fn run_repeated(
+        &self,
+        session: &mut Session,
+        incoming: Incoming<'_>,
+        writer: &mut Writer,
+    ) -> Result<Vec<u32>> {
+        let repeated = self.repeated.as_ref().ok_or_else(declined)?;
+        Box::pin(repeated.run(session, incoming, writer)).await
     }
 }
 

@@ -1,30 +1,32 @@
 //! Consecutive executions of one statement, run as a single write. `batching` says which statements allow that, and `inputs` makes a
-//! relation of their parameters.
+//! relation of their parameters. If several of them name one key, `repeated_keys` applies them in their order.
 //!
-//! A batch that fails says nothing about its statements: one of them may have an error, or two may name the same row. Its caller
-//! rolls it back, and runs them one by one.
+//! A batch that fails says nothing about its statements: one of them may have an error, or may need the rows of another to be stored.
+//! Its caller rolls it back, and runs them one by one.
 
 mod inputs;
+mod repeated_keys;
+mod versions;
 
 pub use inputs::JoinedPlans;
 
-use crate::assign::{RowCoercion, carried, concat, internal, taken};
+use crate::assign::{RowCoercion, carried, concat, taken};
 use crate::batching::Batching;
 use crate::context::Session;
 use crate::event::{Changes, Progress};
 use crate::plan::{Action, WritePlan, inserted};
+use crate::statements::conflict::Conflict;
 use crate::statements::constants::{Rows, rows_count};
 use crate::statements::{change, insert};
 use crate::writer::Writer;
-use arrow::array::{ArrayRef, RecordBatch};
-use arrow::row::{RowConverter, SortField};
+use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
 use futures::{StreamExt, TryStreamExt, stream};
 use inputs::JoinedAction;
 use proto::footprint::bytes_of;
 use proto::{Error, Result, SqlState, boxed};
+use repeated_keys::{Incoming, by_key};
 use service::{Outcome, OutputColumn, Tag};
-use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::ast::Statement;
 
@@ -62,7 +64,7 @@ impl ProposedRows {
             let start = offsets[offsets.len() - 1];
             offsets.extend((1..=statements_count).map(|count| start + count * each));
             parts.extend_from_slice(&rows);
-            rows.iter().try_for_each(|rows| count_bytes(&mut bytes, rows))
+            rows.iter().try_for_each(|rows| count_bytes(&mut bytes, bytes_of(rows)))
         };
         let error = compute_rows(session, batch, add).await.err();
         Ok(Some(ProposedRows { rows: concat(&schema, &parts)?, offsets, error }))
@@ -139,10 +141,14 @@ pub async fn run_batch(
         inputs = joined.insert(plans.of(session, statement, plan).await?).inputs.evaluate(session, params).await?;
     }
     let owners = match (joined.as_ref().map(|joined| &joined.action), &plan.action, proposed) {
-        (Some(JoinedAction::Change(change, key)), ..) => {
-            check_distinct(&key.iter().map(|(_, at)| Arc::clone(&inputs[*at])).collect::<Vec<_>>())?;
-            change::run_joined(session, change, inputs, key, &mut writer).await?
-        }
+        (Some(JoinedAction::Change(change, key)), ..) => match by_key(&inputs, key.iter().map(|(_, at)| *at))? {
+            Some(keys) => {
+                let owners = Vec::from_iter(0..params.len() as u32);
+                let incoming = Incoming { columns: inputs, proposed: None, keys, owners: &owners };
+                plans.of(session, statement, plan).await?.run_repeated(session, incoming, &mut writer).await?
+            }
+            None => change::run_joined(session, change, inputs, key, &mut writer).await?,
+        },
         (joined, Action::Insert(own), Some(proposed)) => {
             let (rows, owners) = (&proposed.rows, proposed.owners());
             let (conflict, params) = match joined {
@@ -152,8 +158,17 @@ pub async fn run_batch(
             let carried = carried(inputs)?.map(|inputs| taken(&inputs, &owners.clone().into())).transpose()?;
             let rows = Changes { carried, ..Changes::inserted(rows.clone(), Progress::Proposed) };
             own.begin(session, &mut writer).await?;
-            own.write(session, conflict, stream::iter([Ok(rows)]).boxed(), params, &mut writer).await?;
-            (0..).zip(owners).filter(|(row, _)| !writer.skipped.contains(*row)).map(|(_, owner)| owner).collect()
+            let rows = writer.admit(Some(session), rows).await?;
+            let new = rows.new.clone().expect("an INSERT has new rows");
+            let key = conflict.and_then(Conflict::updated_key);
+            if let Some(keys) = key.map(|key| by_key(new.columns(), key)).transpose()?.flatten() {
+                let columns = [new.columns(), rows.carried.as_ref().map_or(&[][..], RecordBatch::columns)].concat();
+                let incoming = Incoming { columns, proposed: Some(&new), keys, owners: &owners };
+                plans.of(session, statement, plan).await?.run_repeated(session, incoming, &mut writer).await?
+            } else {
+                own.write(session, conflict, stream::iter([Ok(rows)]).boxed(), params, &mut writer).await?;
+                (0..).zip(owners).filter(|(row, _)| !writer.skipped.contains(*row)).map(|(_, owner)| owner).collect()
+            }
         }
         _ => return Err(Error::internal("a batch has neither rows nor a join")),
     };
@@ -175,7 +190,7 @@ async fn outcomes(
     let (mut returned, mut bytes) = (None::<Arc<[OutputColumn]>>, 0);
     if let Outcome::Rows { columns, mut stream, .. } = plan.outcome(session, params[0], writer).await? {
         while let Some(rows) = stream.try_next().await? {
-            count_bytes(&mut bytes, &rows)?;
+            count_bytes(&mut bytes, bytes_of(&rows))?;
             let (own, mut start) = (owners.split_off(..rows.num_rows()).expect("each row is returned once"), 0);
             for run in own.chunk_by(|a, b| a == b) {
                 all[run[0] as usize].1.push(rows.slice(start, run.len()));
@@ -193,18 +208,8 @@ async fn outcomes(
     Ok(all.into_iter().map(|(count, rows)| (count, outcome(plan.tag(count), rows))).collect())
 }
 
-/// A statement must see what an earlier one has done to its row, even if only one of them would find the row as it is now.
-fn check_distinct(key: &[ArrayRef]) -> Result<()> {
-    let converter = RowConverter::new(key.iter().map(|it| SortField::new(it.data_type().clone())).collect());
-    let keys = converter.and_then(|converter| converter.convert_columns(key)).map_err(internal)?;
-    match keys.iter().collect::<HashSet<_>>().len() == keys.num_rows() {
-        true => Ok(()),
-        false => Err(Error::new(SqlState::CARDINALITY_VIOLATION, "two statements of a batch name the same row")),
-    }
-}
-
-fn count_bytes(bytes: &mut usize, rows: &RecordBatch) -> Result<()> {
-    *bytes += bytes_of(rows);
+fn count_bytes(bytes: &mut usize, more: usize) -> Result<()> {
+    *bytes += more;
     match *bytes <= BYTES_MAX {
         true => Ok(()),
         false => Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "the rows of a batch are too large")),

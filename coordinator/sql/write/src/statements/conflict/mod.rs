@@ -15,6 +15,8 @@ mod partitions;
 mod repeats;
 mod update;
 
+pub(crate) use update::lock_rows;
+
 use crate::assign::{carried, internal, taken};
 use crate::constraints::exclusions::Arbiter;
 use crate::constraints::foreign_keys::check_pending;
@@ -49,7 +51,7 @@ use std::sync::Arc;
 use tree::{Column, Expr, ExprKind, Volatility};
 
 /// So many different values of a column are looked for one by one; of more, their range.
-pub(super) const VALUES_FEW: usize = 16;
+pub(crate) const VALUES_FEW: usize = 16;
 
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
@@ -229,6 +231,12 @@ impl Conflict {
             incoming.push(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)?)?;
         }
         Ok(incoming)
+    }
+
+    /// The positions of the columns by which DO UPDATE finds its rows. `None` if the key is partial or has expressions.
+    pub(crate) fn updated_key(&self) -> Option<Vec<usize>> {
+        let (key, _) = self.arbiters.first()?;
+        (self.updates && key.computed.is_none()).then(|| self.places(key))
     }
 
     /// The positions of the key's columns in the incoming rows.

@@ -14,7 +14,7 @@ use arrow::compute::{filter_record_batch, take};
 use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use definitions::{KeyDef, TableDef};
-use gateway::ingest::{Met, RowSet};
+use gateway::ingest::{Addresses, Met, RowSet};
 use proto::{Error, Result, SqlState, WriteKind};
 use resources::Spool;
 use std::ops::Range;
@@ -85,7 +85,6 @@ async fn permitted(session: &mut Session, upsert: &Upsert<'_>, key: &KeyDef, que
 /// Locks the rows that were found and for which WHERE does not hold. Returns the incoming rows that have met them.
 async fn lock_skipped(session: &mut Session, table: &TableDef, found: &Spool) -> Result<RowSet> {
     let (mut portions, mut skipped, mut locked) = (found.portions(), RowSet::default(), Met::default());
-    let transaction = session.transaction();
     while let Some(batch) = portions.next().await? {
         let applies = batch.column(ROW_FROM - 1).as_boolean();
         let left = applies.iter().map(|applies| Some(applies != Some(true))).collect::<BooleanArray>();
@@ -95,13 +94,18 @@ async fn lock_skipped(session: &mut Session, table: &TableDef, found: &Spool) ->
         let batch = filter_record_batch(&batch, &left).map_err(internal)?;
         numbers(&batch)?.values().iter().for_each(|number| _ = skipped.insert(*number));
         let rows = addresses(&batch)?;
-        let rows = rows.chosen(&locked.first(&rows))?;
-        session.nested_removals().check(&rows)?;
-        let mut transaction = transaction.lock().await;
-        transaction.claim(table, &rows, WriteKind::Lock).await?;
-        transaction.flush().await?;
+        lock_rows(session, table, &rows.chosen(&locked.first(&rows))?).await?;
     }
     Ok(skipped)
+}
+
+/// Locks rows that DO UPDATE has met and leaves as they are.
+pub(crate) async fn lock_rows(session: &mut Session, table: &TableDef, rows: &Addresses) -> Result<()> {
+    session.nested_removals().check(rows)?;
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    transaction.claim(table, rows, WriteKind::Lock).await?;
+    transaction.flush().await
 }
 
 /// What becomes of some consecutive incoming rows.
