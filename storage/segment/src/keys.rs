@@ -13,6 +13,7 @@ use arrow::row::{RowConverter, SortField};
 use numeric_bytes::comparable;
 use proto::test_mode::Threshold;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, UniqueKey};
+use roaring::RoaringBitmap;
 use std::sync::{Arc, OnceLock};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -118,13 +119,16 @@ impl KeyRows {
         Ok(candidates)
     }
 
-    /// As `matches`, for other rows of which only the hashes are at hand. `read` gives the key columns of some of them.
+    /// As `matches`, for other rows of which only the hashes are at hand, without the `skipped` ones. `read` gives the key columns of
+    /// some of them.
     pub fn matches_by(
         &self,
         hashes: &SortedHashes,
+        skipped: &RoaringBitmap,
         read: impl FnOnce(Vec<u32>) -> Vec<ArrayRef>,
     ) -> Result<Vec<(u32, u32)>> {
-        let candidates = same_hashes(&self.hashes, hashes);
+        let mut candidates = same_hashes(&self.hashes, hashes);
+        candidates.retain(|(_, other)| !skipped.contains(*other));
         if candidates.is_empty() {
             return Ok(candidates);
         }

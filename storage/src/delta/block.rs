@@ -10,8 +10,10 @@ use segment::Seqs;
 use segment::address::{Ctids, Part, PartDeletes};
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use wal::Lsn;
+
+pub static NO_ROWS: LazyLock<RoaringBitmap> = LazyLock::new(RoaringBitmap::new);
 
 /// What is known of a write's rows beyond their values.
 #[derive(Debug, Clone, Copy)]
@@ -30,6 +32,9 @@ pub struct DeltaBlock {
     writes: Arc<Writes>,
     /// Committed removals, by position in the block.
     deletes: Arc<PartDeletes>,
+    /// The positions of staged rows that their transaction has removed again. They let a search pass over the earlier versions of a
+    /// row that it changes often. Some may be missing here, because the transaction's removals are what counts.
+    withdrawn: Option<Arc<RoaringBitmap>>,
 }
 
 struct Writes {
@@ -54,28 +59,45 @@ impl Writes {
 
 impl DeltaBlock {
     pub fn new(rows: Arc<DeltaRows>, write: DeltaWrite) -> DeltaBlock {
-        DeltaBlock { rows, writes: Arc::new(Writes::new(vec![(0, write)])), deletes: Arc::default() }
+        DeltaBlock { rows, writes: Arc::new(Writes::new(vec![(0, write)])), deletes: Arc::default(), withdrawn: None }
     }
 
     /// One block of several that are alike, in their order.
     pub(super) fn merged(blocks: &[DeltaBlock]) -> DeltaBlock {
         let rows = DeltaRows::concatenated(&blocks.iter().map(|block| block.rows.as_ref()).collect::<Vec<_>>());
         let mut list = Vec::with_capacity(blocks.iter().map(|block| block.writes.list.len()).sum());
-        let mut base = 0;
+        let (mut base, mut withdrawn) = (0, RoaringBitmap::new());
         for block in blocks {
             list.extend(block.writes.list.iter().map(|(start, write)| (base + start, *write)));
+            withdrawn.extend(block.withdrawn().iter().map(|position| base + position));
             base += block.len();
         }
         let removed = blocks.iter().map(|block| (block.len() as usize, Some(block.deletes.as_ref())));
         let deletes = Arc::new(deletes::carried(removed, None));
-        DeltaBlock { rows: Arc::new(rows), writes: Arc::new(Writes::new(list)), deletes }
+        let withdrawn = (!withdrawn.is_empty()).then(|| Arc::new(withdrawn));
+        DeltaBlock { rows: Arc::new(rows), writes: Arc::new(Writes::new(list)), deletes, withdrawn }
     }
 
     /// Staged rows as a commit adds them to its chunk.
     pub fn committed(&self, seq: CommitSeq, first_lsn: Lsn, commit_lsn: Lsn) -> DeltaBlock {
         let list = self.writes.list.iter();
         let list = list.map(|(start, write)| (*start, DeltaWrite { part: write.part, seq, first_lsn, commit_lsn }));
-        DeltaBlock { writes: Arc::new(Writes::new(list.collect())), ..self.clone() }
+        DeltaBlock { writes: Arc::new(Writes::new(list.collect())), ..self.with_withdrawn_rows() }
+    }
+
+    /// The same for a reader to whom the transaction's removals may not apply.
+    pub fn with_withdrawn_rows(&self) -> DeltaBlock {
+        DeltaBlock { withdrawn: None, ..self.clone() }
+    }
+
+    pub fn withdrawn(&self) -> &RoaringBitmap {
+        self.withdrawn.as_deref().unwrap_or(&NO_ROWS)
+    }
+
+    pub(super) fn withdraw(&mut self, positions: RoaringBitmap) {
+        if !positions.is_empty() {
+            *Arc::make_mut(self.withdrawn.get_or_insert_default()) |= positions;
+        }
     }
 
     #[allow(clippy::len_without_is_empty, reason = "callers need the count")]
@@ -198,7 +220,8 @@ impl DeltaBlock {
 
     /// What a snapshot does not see; `None`: it sees no row.
     pub fn hidden(&self, snapshot: CommitSeq) -> Option<Arc<RoaringBitmap>> {
-        let mut hidden = self.deletes.hidden(snapshot);
+        // No commit has removed a staged row.
+        let mut hidden = self.withdrawn.clone().unwrap_or_else(|| self.deletes.hidden(snapshot));
         if self.writes.seq_max > snapshot {
             let rows = Arc::make_mut(&mut hidden);
             for at in (0..self.writes.list.len()).filter(|at| self.writes.list[*at].1.seq > snapshot) {
@@ -242,7 +265,7 @@ impl DeltaBlock {
         keep(self.len()..self.len());
         let rows = Arc::new(self.rows.filtered(&BooleanArray::new(mask.finish(), None)));
         let deletes = Arc::new(self.deletes.leaving_out(&gone));
-        Some(DeltaBlock { rows, writes: Arc::new(Writes::new(list)), deletes })
+        Some(DeltaBlock { rows, writes: Arc::new(Writes::new(list)), deletes, withdrawn: None })
     }
 
     /// The commit of each row.

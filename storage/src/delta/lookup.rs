@@ -7,6 +7,7 @@ use arrow::array::{ArrayRef, Int64Array, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
 use proto::{ColumnId, ColumnPredicate, KeyList, UniqueKey};
+use roaring::RoaringBitmap;
 use segment::keys::KeyRows;
 use std::sync::Arc;
 use wal::error::Result;
@@ -48,8 +49,8 @@ impl KeyLookup {
                 || rows.key_hashes(&self.columns).is_some())
     }
 
-    /// Positions of the rows, removed ones included. `None`: only a look at each row can tell.
-    pub fn positions(&mut self, rows: &DeltaRows) -> Result<Option<Vec<u32>>> {
+    /// Positions of the rows, without the `skipped` ones. `None`: only a look at each row can tell.
+    pub fn positions(&mut self, rows: &DeltaRows, skipped: &RoaringBitmap) -> Result<Option<Vec<u32>>> {
         let types = self.columns.iter().map(|id| rows.data_type(*id).cloned()).collect::<Option<Vec<_>>>();
         let Some(types) = types.filter(|_| self.keys_count <= rows.len().div_ceil(KEY_ROWS)) else {
             return Ok(None);
@@ -60,7 +61,8 @@ impl KeyLookup {
             self.probe = Some((types, KeyRows::new(values)?));
         }
         let Some((_, probe)) = &self.probe else { return Ok(None) };
-        let mut positions = rows.key_matches(&self.columns, probe)?.into_iter().map(|(_, row)| row).collect::<Vec<_>>();
+        let mut positions =
+            rows.key_matches(&self.columns, probe, skipped)?.into_iter().map(|(_, row)| row).collect::<Vec<_>>();
         positions.sort_unstable();
         Ok(Some(positions))
     }

@@ -42,7 +42,7 @@ mod verdict;
 mod view;
 mod watermarks;
 
-pub use block::{DeltaBlock, DeltaWrite};
+pub use block::{DeltaBlock, DeltaWrite, NO_ROWS};
 pub use column::{Bounds, compact, integers, is_integer};
 pub(crate) use dictionary::Dictionary;
 pub use dictionary::SharedEntries;
@@ -56,7 +56,7 @@ pub(crate) use selected::KeyDictionary;
 pub use view::DeltaView;
 pub use watermarks::{Arrival, Stamp};
 
-use crate::redo::Removal;
+use crate::redo::{Removal, RowSet};
 use proto::CommitSeq;
 use roaring::RoaringBitmap;
 use segment::address::Part;
@@ -185,6 +185,19 @@ impl Delta {
     /// last one.
     pub fn remove(&mut self, removal: &Removal, seq: CommitSeq) -> Vec<(CommitSeq, Part)> {
         self.blocks.iter_mut().flat_map(|block| block.remove(removal, seq)).collect()
+    }
+
+    /// For staged rows: notes that their transaction has removed these.
+    pub fn withdraw(&mut self, removal: &Removal) {
+        self.blocks.iter_mut().for_each(|block| block.withdraw(block.positions(removal)));
+    }
+
+    /// As `withdraw`, for all that the transaction removes now.
+    pub fn set_withdrawn(&mut self, removed: &RowSet) {
+        for block in &mut self.blocks {
+            *block = block.with_withdrawn_rows();
+            block.withdraw(block.positions_of(removed));
+        }
     }
 
     /// Whether one of the rows is removed.

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
 use proto::{ChunkWrite, ColumnId, ColumnPredicate, in_place};
+use roaring::RoaringBitmap;
 use segment::address::is_address;
 use segment::keys::{KeyHashes, KeyRows};
 use segment::{SEQ, comparable, storable};
@@ -241,16 +242,22 @@ impl DeltaRows {
         self.keys.lock().iter().find(|(other, _)| other == key).map(|(_, hashes)| Arc::clone(hashes))
     }
 
-    /// Pairs of a row of `probe` and one of these with the same key.
-    pub fn key_matches(&self, key: &[ColumnId], probe: &KeyRows) -> Result<Vec<(u32, u32)>> {
+    /// Pairs of a row of `probe` and one of these with the same key. The rows at the `skipped` positions are not compared.
+    pub fn key_matches(&self, key: &[ColumnId], probe: &KeyRows, skipped: &RoaringBitmap) -> Result<Vec<(u32, u32)>> {
+        if skipped.len() == self.len as u64 {
+            return Ok(Vec::new());
+        }
         let is_same_type = probe.has_types(key.iter().filter_map(|id| self.data_type(*id)));
         if let Some(hashes) = self.key_hashes(key).filter(|_| is_same_type) {
-            return probe.matches_by(&hashes, |rows| {
+            return probe.matches_by(&hashes, skipped, |rows| {
                 let rows = Positions::List(rows.into());
                 key.iter().filter_map(|id| Some(self.column(*id)?.at(&rows).plain())).collect()
             });
         }
-        self.key_rows(key)?.map_or(Ok(Vec::new()), |rows| probe.matches(&*rows.with_types_of(probe)?))
+        let Some(rows) = self.key_rows(key)? else { return Ok(Vec::new()) };
+        let mut matches = probe.matches(&*rows.with_types_of(probe)?)?;
+        matches.retain(|(_, own)| !skipped.contains(*own));
+        Ok(matches)
     }
 
     /// Whether any row can satisfy the predicates, by the statistics of the columns.

@@ -72,7 +72,7 @@ impl DeltaScan {
         if let Some(mut key) = key {
             for view in &mut views {
                 if key.pays(&view.block.rows)
-                    && let Some(found) = key.positions(&view.block.rows)?
+                    && let Some(found) = key.positions(&view.block.rows, view.block.withdrawn())?
                 {
                     view.positions = Positions::of(found);
                 }

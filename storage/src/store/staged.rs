@@ -21,7 +21,7 @@ use wal::Lsn;
 pub(super) struct StagedChunk {
     /// Rows that are not in the log yet. They hold their keys, but have no address, and nobody reads them.
     arriving: Vec<StagedWrite>,
-    /// The other rows, with commit sequence 0. Removals are not applied to them before the commit.
+    /// The other rows, with commit sequence 0. Until the commit, removals only mark them as withdrawn.
     delta: Delta,
     /// One for each write in `delta`.
     logged: Vec<LoggedWrite>,
@@ -96,6 +96,7 @@ impl StagedChunk {
     pub(super) fn add_removal(&mut self, staged: StagedRemoval) {
         self.sub_max = self.sub_max.max(Some(staged.sub));
         add_to(Arc::make_mut(&mut self.removed), &staged);
+        self.delta.withdraw(&staged.removal);
         if let Some(last) = self.removals.last_mut().filter(|last| last.sub == staged.sub) {
             self.removals_bytes -= last.removal.bytes;
             Arc::make_mut(&mut last.removal).absorb(&staged.removal);
@@ -108,12 +109,14 @@ impl StagedChunk {
 
     pub(super) fn take_removals(&mut self) -> Vec<StagedRemoval> {
         (self.removed, self.removals_bytes) = (Arc::default(), 0);
+        self.delta.set_withdrawn(&self.removed);
         std::mem::take(&mut self.removals)
     }
 
     fn recount_removals(&mut self) {
         self.removed = Arc::new(union(self.removals.iter()));
         self.removals_bytes = self.removals.iter().map(|staged| staged.removal.bytes).sum();
+        self.delta.set_withdrawn(&self.removed);
     }
 
     pub(super) fn add_segment(&mut self, private: PrivateSegment) {
@@ -155,6 +158,9 @@ impl StagedChunk {
         self.delta.forget(&gone.collect::<BTreeSet<_>>());
         if self.removals.extract_if(.., |staged| subs.contains(&staged.sub)).count() > 0 {
             self.recount_removals();
+        } else {
+            // A block that has lost rows has lost its marks.
+            self.delta.set_withdrawn(&self.removed);
         }
         for mut private in std::mem::take(&mut self.segments) {
             if is_split(&private, subs) {
@@ -225,6 +231,12 @@ impl StagedChunk {
 
     pub(super) fn blocks(&self) -> &[DeltaBlock] {
         self.delta.blocks()
+    }
+
+    /// The blocks for a reader of the subtransactions before `until`. A later one may have withdrawn rows that it still sees.
+    pub(super) fn blocks_before(&self, until: SubTxn) -> impl Iterator<Item = DeltaBlock> {
+        let sees_all = self.sub_max < Some(until);
+        self.blocks().iter().map(move |block| if sees_all { block.clone() } else { block.with_withdrawn_rows() })
     }
 
     /// That of the last write; `None` if there are only removals.

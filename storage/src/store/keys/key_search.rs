@@ -3,7 +3,7 @@
 //! (`delta::watermarks`), and others only with the blocks and segments of their time.
 
 use super::sealed_keys::SplitKeys;
-use crate::delta::{Arrival, DeltaRows};
+use crate::delta::{Arrival, DeltaRows, NO_ROWS};
 use crate::error::{Result, StorageError};
 use crate::manifest::deletes::{ChunkDeletes, emptied_by};
 use crate::store::Core;
@@ -15,6 +15,7 @@ use arrow::datatypes::{DataType, Field, Int64Type};
 use parking_lot::Mutex;
 use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey, in_place};
+use roaring::RoaringBitmap;
 use segment::address::{Part, PartView};
 use segment::keys::KeyRows;
 use segment::projection::{Projection, ScanColumn};
@@ -130,13 +131,23 @@ impl Probe {
     }
 
     pub(in crate::store) fn matches(&self, write: &StagedWrite, rows: &Arc<DeltaRows>) -> Result<Matches> {
+        self.matches_except(write, rows, &NO_ROWS)
+    }
+
+    /// Without the rows at the `skipped` positions.
+    pub(super) fn matches_except(
+        &self,
+        write: &StagedWrite,
+        rows: &Arc<DeltaRows>,
+        skipped: &RoaringBitmap,
+    ) -> Result<Matches> {
         if !self.concerns(write, rows) {
             return Ok(Vec::new());
         }
         if let Some((_, matches)) = self.compared.get(&Arc::as_ptr(rows)) {
-            return Ok(matches.clone());
+            return Ok(matches.iter().copied().filter(|(_, old)| !skipped.contains(*old)).collect());
         }
-        rows.key_matches(&self.key.columns, &*self.rows()?)
+        rows.key_matches(&self.key.columns, &*self.rows()?, skipped)
     }
 
     fn time_column(&self, write: &StagedWrite) -> Option<ColumnId> {

@@ -9,6 +9,7 @@
 //! - rows of another open transaction: wait for its end, even if it has removed them, since it may roll that back.
 
 use super::key_search::Probe;
+use crate::delta::{DeltaBlock, NO_ROWS};
 use crate::error::{Result, StorageError};
 use crate::redo::Removal;
 use crate::store::Core;
@@ -68,7 +69,8 @@ impl Look<'_> {
             let Some(staged) = entry.staged.get(&self.write.chunk) else { continue };
             let logged = staged.blocks().iter().map(|block| (&block.rows, Some(block)));
             for (rows, block) in logged.chain(staged.arriving().map(|rows| (rows, None))) {
-                for (row, old) in self.probe.matches(self.write, rows)? {
+                let skipped = block.filter(|_| *id == self.txn).map_or(&*NO_ROWS, DeltaBlock::withdrawn);
+                for (row, old) in self.probe.matches_except(self.write, rows, skipped)? {
                     if let Some(busy) = self.pending(*id, staged, row, block.map(|block| block.address(old)))? {
                         return Ok(Some(busy));
                     }
@@ -105,10 +107,7 @@ impl Look<'_> {
     fn committed(&self) -> Result<Option<Busy>> {
         let Some(chunk) = self.state.chunks.get(&self.write.chunk) else { return Ok(None) };
         for block in chunk.delta.blocks_to_search(self.probe.arrival()) {
-            let removed = block.deletes().all();
-            let same =
-                self.probe.matches(self.write, &block.rows)?.into_iter().filter(|(_, old)| !removed.contains(*old));
-            for (row, old) in same {
+            for (row, old) in self.probe.matches_except(self.write, &block.rows, block.deletes().all())? {
                 let (part, old) = block.address(old);
                 if let Some(busy) = self.standing(row, part, old)? {
                     return Ok(Some(busy));

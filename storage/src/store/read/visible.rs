@@ -194,8 +194,8 @@ impl Store {
         let blocks = chunk
             .into_iter()
             .flat_map(|chunk| chunk.retired.removed_after(request.snapshot).chain(chunk.delta.blocks()));
-        let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
-        let delta = blocks.cloned().collect::<Vec<_>>();
+        let own_blocks = staged.zip(request.txn).into_iter().flat_map(|(staged, own)| staged.blocks_before(own.until));
+        let delta = blocks.cloned().chain(own_blocks).collect::<Vec<_>>();
         let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());

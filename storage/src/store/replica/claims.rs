@@ -186,9 +186,16 @@ impl Core {
     pub(in crate::store) fn equal_rows(&self, txn: TxnId, write: &ChunkWrite) -> Result<Vec<EqualRows>> {
         let (id, groups) = (write.chunk, identity::decode(&write.body)?);
         self.pin(&mut self.state.lock(), id)?;
-        let found = self.find_claimed(txn, write, &groups).inspect_err(|error| self.note_damage(id, error))?;
         let mut counts = HashMap::<Identity, usize>::new();
         groups.iter().flat_map(|group| &group.rows).for_each(|row| *counts.entry(*row).or_default() += 1);
+        let find = |wants_withdrawn: bool| {
+            self.find_claimed(txn, write, &groups, wants_withdrawn).inspect_err(|error| self.note_damage(id, error))
+        };
+        // The transaction may have removed very many versions of a row, and those are the last choice.
+        let mut found = find(false)?;
+        if found.iter().any(|(row, equal)| equal.len() < counts[row]) {
+            found = find(true)?;
+        }
         Ok(found.into_iter().map(|(row, equal)| (counts[&row], equal)).collect())
     }
 

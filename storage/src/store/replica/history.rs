@@ -218,7 +218,7 @@ impl Run {
     /// The rows that have the key; `None` if only a search can find them.
     pub(super) fn with_key(&self, key: Option<&mut KeyLookup>) -> Result<Option<Batches>> {
         let (Run::Block(block), Some(key)) = (self, key) else { return Ok(None) };
-        Ok(key.positions(&block.rows)?.map(|positions| of_block(block, positions)))
+        Ok(key.positions(&block.rows, block.withdrawn())?.map(|positions| of_block(block, positions)))
     }
 
     /// At least the rows that satisfy the predicates.

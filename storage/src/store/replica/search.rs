@@ -34,8 +34,15 @@ impl History {
 }
 
 impl Core {
-    /// Searches the chunk of the write, and the transaction's own rows in it.
-    pub(super) fn find_claimed(&self, txn: TxnId, write: &ChunkWrite, groups: &[Group]) -> Result<Found> {
+    /// Searches the chunk of the write, and the transaction's own rows in it. Unless it `wants_withdrawn` rows, those that the
+    /// transaction has added and removed again may be missing.
+    pub(super) fn find_claimed(
+        &self,
+        txn: TxnId,
+        write: &ChunkWrite,
+        groups: &[Group],
+        wants_withdrawn: bool,
+    ) -> Result<Found> {
         let indexes = self.state.lock().txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes)).unwrap_or_default();
         let mut indexes = indexes.lock();
         // The groups of one write were made together, so they ignore the same columns.
@@ -50,12 +57,17 @@ impl Core {
             hashes.dedup();
             candidates = index.find(self, &hashes)?;
         }
-        let history =
+        let mut history =
             self.history(write.chunk, Some(txn), |segment, deletes| match index.covered.contains(&segment.number) {
                 _ if deletes.all().len() == segment.rows => false,
                 true => candidates.contains_key(&segment.number),
                 false => groups.iter().any(|group| may_be_in(&group.bounds, segment, write.layout.time)),
             })?;
+        for run in history.runs.iter_mut().filter(|_| wants_withdrawn) {
+            if let Run::Block(block) = run {
+                *block = block.with_withdrawn_rows();
+            }
+        }
         let mut search = Search::new(&history, groups);
         for run in &history.runs {
             let Run::Segment(_, segment, _) = run else {
@@ -97,6 +109,12 @@ impl<'a> Search<'a> {
     /// Goes group by group, until reading the rest of the run once is cheaper. Returns how many rows it has read in vain.
     fn within_bounds(&mut self, run: &Run) -> Result<u64> {
         let (groups, mut hashed, mut missed) = (self.groups, RoaringBitmap::new(), 0u64);
+        if let Run::Block(block) = run {
+            if block.withdrawn().len() == u64::from(block.len()) {
+                return Ok(0);
+            }
+            hashed.clone_from(block.withdrawn());
+        }
         for (at, Group { bounds, .. }) in groups.iter().enumerate() {
             if !run.may_have(&bounds.seqs) {
                 continue;

@@ -149,7 +149,7 @@ impl TxnMap {
         for rows in
             self.skipped(&found).filter_map(|entry| entry.staged.get(&chunk)).flat_map(|staged| staged.in_memory())
         {
-            assert!(rows.key_matches(columns, &keys)?.is_empty(), "the index has missed a key");
+            assert!(rows.key_matches(columns, &keys, &crate::delta::NO_ROWS)?.is_empty(), "the index has missed a key");
         }
         Ok(found)
     }

@@ -45,6 +45,32 @@ fn a_key_is_there_once_wherever_its_row_is() {
 }
 
 #[test]
+fn a_row_that_its_transaction_changes_often_is_found_without_its_earlier_versions() {
+    let (_vfs, store) = new_store();
+    let before = |until: u32| ScanRequest {
+        txn: Some(proto::OwnChanges { txn: txn(1), until: SubTxn(until) }),
+        ..request(1, 0)
+    };
+    let version = |number: u32| row(1, "a", 1.0, i64::from(number));
+    let shown = |until: u32| rows_of(store.scan(before(until)).unwrap()).unwrap();
+    store.stage(txn(1), SubTxn(0), vec![keyed(1, &[version(0)])]).unwrap();
+    let mut met_count = 0;
+    for sub in 1..=200 {
+        let request = before(sub);
+        let tally = Arc::clone(&request.tally);
+        let found = addressed(&store, request).unwrap();
+        met_count += tally.totals().memory_rows;
+        store.stage(txn(1), SubTxn(sub), vec![removal(1, &[found[0].1]), keyed(1, &[version(sub)])]).unwrap();
+    }
+    assert!(met_count < 200 * 20, "{met_count} rows were met");
+
+    assert_eq!(shown(50), [version(49)]);
+    store.discard(txn(1), SubTxn(100)..SubTxn(201)).unwrap();
+    assert_eq!(shown(201), [version(99)]);
+    assert_eq!(code(store.stage(txn(1), SubTxn(201), vec![keyed(1, &[version(0)])])), SqlState::UNIQUE_VIOLATION);
+}
+
+#[test]
 fn a_write_is_compared_only_with_the_open_transactions_that_it_meets() {
     let ((_vfs, store), chunk) = (new_store(), ReplicaId(1));
     let rows = (0..50).map(|number| row(number, "a", 1.0, number)).collect::<Vec<_>>();
