@@ -307,7 +307,8 @@ impl NodeTransactions for Node {
         let (writes, resolver) = (std::slice::from_ref(&write), Arc::clone(&self.resolver));
         let (is_quick, way) = (!self.store.may_wait(writes), self.way_of(writes));
         let change = move |store: &Store| change(store, &*resolver, txn, sub, continues, &write);
-        Ok(self.stored_by(way, change).await?.map(|changed| Changed { is_quick, ..changed }))
+        let changed = self.stored_by(way, change).await?;
+        Ok(changed.map(|changed| Changed { is_quick: is_quick && !self.store.may_wait(&changed.writes), ..changed }))
     }
 
     async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {

@@ -49,14 +49,23 @@ pub fn step_all(store: &Store, resolve: &Resolve<'_>, rounds: Vec<Round>) -> Vec
     let staged = rounds.into_iter().map(|Round { txn, stage: rows, step }| {
         if let Some((sub, writes)) = rows {
             // Whatever is committed later waits for the sequence that this one has. A vote only holds up those that came with it.
-            if !(step == TxnStep::Prepare && store.are_brief(&writes)) && store.may_wait(&writes) {
+            let may_wait = |writes: &[ChunkWrite]| {
+                !(step == TxnStep::Prepare && store.are_brief(writes)) && store.may_wait(writes)
+            };
+            if may_wait(&writes) {
+                return Ok(false);
+            }
+            // The size of a row that is changed by its key is known only once it is found.
+            let is_by_key = writes.iter().any(|write| write.kind == WriteKind::Change);
+            let writes = resolved_writes(store, resolve, txn, false, writes)?;
+            if is_by_key && may_wait(&writes) {
                 return Ok(false);
             }
             let seq = match step {
                 TxnStep::Commit(seq, _) => Some(seq),
                 TxnStep::Prepare => None,
             };
-            match store.stage_for(txn, sub, seq, resolved_writes(store, resolve, txn, false, writes)?) {
+            match store.stage_for(txn, sub, seq, writes) {
                 Err(StorageError::Overtaken) => return Ok(false),
                 staged => staged?,
             }
@@ -88,7 +97,9 @@ pub fn change(
     }
     let resolved = store.check_epoch(txn.epoch).ok().and_then(|()| resolve(txn, write));
     let Some(Resolved { writes, deleted, wants_identity, met }) = resolved else { return Ok(None) };
-    if met.is_some_and(|row| store.check_unremoved(txn, &[row]).is_err()) {
+    // A lock must be taken on all replicas, which is left to the statement's query.
+    let lacks_lock = |row: &ChunkWrite| row.kind == WriteKind::Lock && !store.are_own(txn, row);
+    if met.is_some_and(|row| lacks_lock(&row) || store.check_unremoved(txn, &[row]).is_err()) {
         return Ok(None);
     }
     let mut changed = Changed { writes: writes.clone(), deleted, ..Changed::default() };

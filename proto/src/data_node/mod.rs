@@ -84,7 +84,8 @@ pub struct Resolved {
     /// As `Changed::deleted`.
     pub deleted: Bytes,
     pub wants_identity: bool,
-    /// The address of the row that made DO NOTHING do nothing. The change is to be declined if another transaction removes that row.
+    /// The address of the row that an upsert leaves as it is. The change is to be declined if another transaction removes that row.
+    /// For DO UPDATE it is a `WriteKind::Lock`, which only a row of the same transaction can do without.
     pub met: Option<ChunkWrite>,
 }
 

@@ -63,6 +63,15 @@ impl Store {
         self.core.state.lock().txns.get(&txn).map_or(CommitSeq::ZERO, |entry| entry.predecessor)
     }
 
+    /// Whether the open transaction has added all rows whose addresses the write has. Nobody else can then change them.
+    pub(crate) fn are_own(&self, txn: TxnId, claim: &ChunkWrite) -> bool {
+        let Ok(rows) = Removal::decode(&claim.body) else { return false };
+        let state = self.core.state.lock();
+        state
+            .staged(txn, claim.chunk)
+            .is_some_and(|own| rows.parts.iter().all(|(part, _)| own.rows_of(*part).is_some()))
+    }
+
     /// Checks that no other transaction removes or has removed the rows whose addresses the writes have. It takes nothing, and
     /// ignores locks.
     ///

@@ -1,6 +1,11 @@
-//! UPDATE, DELETE and upsert by key: they answer as their queries do, and take one call to a node.
+//! UPDATE, DELETE and upsert by key: they answer as their queries do, and take one call to a node. A batch of them may name
+//! a key several times.
 
 use crate::cluster::{Cluster, Machines, Session, Shape, error_of};
+use generators::budget::Budget;
+use generators::connection::Connection;
+use generators::pipelines::search_shortcuts;
+use std::time::Duration;
 use tokio_postgres::SimpleQueryMessage;
 
 const TABLES: &str = "
@@ -16,6 +21,9 @@ const TABLES: &str = "
     CREATE TABLE m (time timestamptz, device bigint, v float8, PRIMARY KEY (device, time));
     SELECT create_hypertable('m', 'time', 'device');
     INSERT INTO m SELECT '2024-01-01 00:00Z'::timestamptz + d * interval '1 day', d % 3, d FROM generate_series(0, 9) d;
+    CREATE TABLE files (id integer PRIMARY KEY, seen integer, size integer, body text CHECK (body ~ '^[a-z]'));
+    INSERT INTO files VALUES (1, 0, -1, repeat('a', 100000)), (2, 0, 1, repeat('b', 100000));
+    ALTER TABLE files ADD CHECK (size > 0) NOT VALID;
     GRANT SELECT (id), UPDATE (n) ON t TO guest";
 
 /// One statement a line. Most come several times, because a statement that is known may travel with its commit.
@@ -30,6 +38,13 @@ const SCRIPT: &str = "UPDATE t SET n = n + 1 WHERE id = 1
     UPDATE t SET n = n + 1 WHERE id = 1 AND id = 2
     UPDATE t SET n = n + 1 WHERE 1 = id AND n = 3 RETURNING *
     UPDATE t SET n = n + 1 WHERE id = 1 AND price > 0
+    UPDATE t SET n = n + length(md5('a')) % 3 WHERE id = 7 % 5 RETURNING n
+    UPDATE t SET n = n + 1 WHERE id = 1 / 0
+    UPDATE t SET n = CASE WHEN n > 0 THEN n ELSE length(repeat('a', 2)) END WHERE id = abs(-1)
+    UPDATE files SET seen = seen + 1 WHERE id = 1
+    UPDATE files SET seen = seen + 1 WHERE id = 2
+    UPDATE files SET seen = seen + length(body) WHERE id = 2 RETURNING seen, md5(body)
+    UPDATE files SET body = '?' WHERE id = 2
     UPDATE t SET n = n * 30000 WHERE id = 1
     UPDATE t SET n = NULL WHERE id = 1
     UPDATE t SET n = n + 1 / 0 WHERE id = 9
@@ -62,6 +77,9 @@ const SCRIPT: &str = "UPDATE t SET n = n + 1 WHERE id = 1
     DELETE FROM t WHERE id = 3 RETURNING *
     DELETE FROM t WHERE id = 3
     INSERT INTO t (id, n) VALUES (3, 33) ON CONFLICT (id) DO NOTHING
+    INSERT INTO t (id, n) VALUES (3, 30) ON CONFLICT (id) DO UPDATE SET n = excluded.n WHERE excluded.n > t.n
+    INSERT INTO m VALUES ('2026-01-01', 0, 1) ON CONFLICT (device, time) DO UPDATE SET v = m.v + 1 RETURNING v
+    INSERT INTO m VALUES ('2026-01-01', 0, 1) ON CONFLICT (device, time) DO UPDATE SET v = m.v + 1 RETURNING v
     COMMIT
     INSERT INTO child VALUES ('b0000000-0000-0000-0000-000000000000', 2, 0) ON CONFLICT (id) DO UPDATE SET n = 1
     INSERT INTO child VALUES ('a0000000-0000-0000-0000-000000000000', 2, 0) ON CONFLICT (id) DO UPDATE SET n = 1
@@ -166,4 +184,111 @@ async fn a_write_by_key_takes_one_call_before_the_votes() {
         }
         session.run("DROP TABLE t").await;
     }
+
+    let columns = (0..300).map(|at| format!(", c{at} integer")).collect::<String>();
+    session.run(&format!("CREATE TABLE t (id integer PRIMARY KEY, n integer, body text{columns})")).await;
+    session.run("BEGIN; INSERT INTO t VALUES (1, 0, repeat('x', 100000))").await;
+    for sql in [
+        "UPDATE t SET n = n + 1 WHERE id = 3 - 2",
+        "INSERT INTO t VALUES (1, 1) ON CONFLICT (id) DO UPDATE SET n = excluded.n WHERE t.n < excluded.n",
+    ] {
+        let before = calls(&machines);
+        session.run(sql).await;
+        assert_eq!(calls(&machines) - before, 1, "{sql}, of a wide and large row in a new chunk");
+    }
+}
+
+const REPEATED_TABLES: &str = "
+    CREATE TABLE owners (id integer PRIMARY KEY);
+    INSERT INTO owners VALUES (1), (2);
+    CREATE TABLE t (id integer UNIQUE, n integer NOT NULL CHECK (n < 100), owner integer REFERENCES owners, tag varchar(2),
+        twice integer GENERATED ALWAYS AS (n * 2) STORED);
+    INSERT INTO t VALUES (1, 5, 1), (2, 5, 1);
+    CREATE TABLE bare (id numeric PRIMARY KEY, n integer NOT NULL)";
+
+/// Each statement runs once for each pair of a key and a value. `-` is NULL. Where a value is bad, a later one replaces it.
+const REPEATED: [(&str, &str); 14] = [
+    (
+        "INSERT INTO t VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n RETURNING *, xmax = 0",
+        "3:1 1:2 3:3 -:4 1:5 -:6 3:7",
+    ),
+    (
+        "INSERT INTO t VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET n = excluded.n WHERE t.n <= excluded.n",
+        "2:1 4:3 1:50 4:2 2:4 1:40 4:3 1:51",
+    ),
+    (
+        "INSERT INTO t VALUES ($1, 1), ($2, 2) ON CONFLICT (id) DO UPDATE SET n = t.n + 1 RETURNING id, n",
+        "5:1 1:5 6:5 2:1",
+    ),
+    ("INSERT INTO t VALUES ($1, 1), ($2, 2) ON CONFLICT (id) DO UPDATE SET n = t.n + 1", "5:1 1:5 6:6 2:1"),
+    ("UPDATE t SET n = n + $2 WHERE id = $1", "2:1 2:95 2:-95 2:1"),
+    ("UPDATE t SET n = twice - $2 WHERE id = $1 RETURNING n", "2:1 2:2 2:3 2:4"),
+    ("UPDATE t SET n = n + 6 / $2 WHERE id = $1 AND n < 20 RETURNING twice", "3:1 9:1 3:1 4:2 3:1 4:3"),
+    ("UPDATE t SET owner = $2 WHERE id = $1", "1:2 1:3 1:1 2:2"),
+    ("UPDATE t SET owner = $2 WHERE id = $1", "1:2 2:1 1:2 2:1"),
+    ("UPDATE t SET tag = $2::int + n WHERE id = $1", "4:1 4:99 4:2 4:3"),
+    ("DELETE FROM t WHERE id = $1 AND n > $2 RETURNING id", "1:99 3:0 1:0 3:0 1:0"),
+    (
+        "INSERT INTO bare VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET n = bare.n * 10 + excluded.n",
+        "1.0:1 1:2 1.00:3 2:4",
+    ),
+    ("INSERT INTO bare VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET n = 0", "1:1 1:- 1:2 1:3"),
+    ("INSERT INTO bare VALUES ($1, 0) ON CONFLICT (id) DO UPDATE SET n = $2", "1:1 1:- 1:2 1:3"),
+];
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_batch_that_repeats_keys_answers_as_its_statements_do() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let answers = |schema: &str, disabled: &str| {
+        let mut client = Connection::open(&cluster.sql_addr().into(), "postgres").unwrap();
+        client.run(&format!("CREATE SCHEMA {schema}; SET search_path = {schema}; {REPEATED_TABLES}"));
+        client.run(&format!("SET seriatim.disable_shortcuts = '{disabled}'"));
+        REPEATED.map(|(sql, pairs)| {
+            client.parse("", sql);
+            for pair in pairs.split(' ') {
+                let values = pair.split(':').map(|value| (value != "-").then(|| value.to_owned()));
+                client.execute("", &values.collect::<Vec<_>>());
+            }
+            client.sync();
+            let reply = client.poll(Duration::from_secs(120)).unwrap();
+            let results = reply.results.into_iter().map(|result| (result.tag, result.rows)).collect::<Vec<_>>();
+            (
+                sql,
+                results,
+                reply.error,
+                client.run("SELECT * FROM t ORDER BY id, n; SELECT * FROM bare ORDER BY id").rows,
+            )
+        })
+    };
+    let (batched, plain) = tokio::task::block_in_place(|| (answers("a", ""), answers("b", "pipelined_inserts")));
+    batched.iter().zip(&plain).for_each(|(batched, plain)| assert_eq!(batched, plain));
+    let codes = plain.iter().filter_map(|(_, _, error, _)| Some(error.as_ref()?.code.as_str()));
+    assert_eq!(codes.collect::<Vec<_>>(), ["21000", "23514", "23503", "22001", "23502", "23502"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_batch_that_repeats_keys_locks_the_rows_that_it_leaves() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let other = cluster.connect().await;
+    other.run("CREATE TABLE t (id integer PRIMARY KEY, n integer); INSERT INTO t VALUES (1, 9)").await;
+    let _open = tokio::task::block_in_place(|| {
+        let mut client = Connection::open(&cluster.sql_addr().into(), "postgres").unwrap();
+        client.run("BEGIN");
+        client.parse(
+            "",
+            "INSERT INTO t VALUES (1, $1) ON CONFLICT (id) DO UPDATE SET n = excluded.n WHERE t.n < excluded.n",
+        );
+        (0..5).for_each(|n| client.execute("", &[Some(n.to_string())]));
+        client.sync();
+        assert_eq!(client.receive().unwrap().tags, ["INSERT 0 0"; 5]);
+        client
+    });
+    assert_eq!(other.code("SELECT * FROM t FOR UPDATE NOWAIT").await, "55P03");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn random_pipelines_answer_as_their_statements_do() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    tokio::task::block_in_place(|| search_shortcuts(&cluster.sql_addr().into(), Budget::from_environment(4)));
 }

@@ -12,6 +12,8 @@ const RUNS: usize = 12;
 const SLOW_RUN_MS: u64 = 30;
 const INSERT: &str = "INSERT INTO t VALUES ($1, '2024-01-01', 1)";
 const BY_KEY: &str = "WHERE sensor = $1 AND time = '2024-01-01'";
+const INSERT_FEW_KEYS: &str = "INSERT INTO t VALUES ($1::int % 5, '2024-01-01', 1)";
+const BY_FEW_KEYS: &str = "WHERE sensor = $1::int % 5 AND time = '2024-01-01'";
 
 fn counts(machines: &Machines) -> [u64; 3] {
     COUNTERS.map(|name| (0..3).map(|machine| machines.metric(machine, name)).sum())
@@ -50,10 +52,13 @@ async fn a_few_rows_cost_a_few_messages() {
         (INSERT.to_owned(), 1, [0, 1, 5]),
         (format!("SELECT v FROM t {BY_KEY}"), 1, [1, 1, 0]),
         (format!("UPDATE t SET v = v + 1 {BY_KEY}"), 1, [1, 2, 5]),
+        (format!("UPDATE t SET v = v + 1 {BY_FEW_KEYS}"), 1, [1, 2, 5]),
         (format!("DELETE FROM t {BY_KEY}"), 1, [1, 2, 5]),
         (format!("{INSERT} RETURNING v"), 50, [2, 3, 5]),
         (format!("{INSERT} ON CONFLICT (sensor, time) DO UPDATE SET v = excluded.v"), 50, [2, 3, 5]),
         (format!("UPDATE t SET v = v + 1 {BY_KEY}"), 50, [4, 3, 5]),
+        (format!("UPDATE t SET v = v + 1 {BY_FEW_KEYS}"), 50, [4, 3, 5]),
+        (format!("{INSERT_FEW_KEYS} ON CONFLICT (sensor, time) DO UPDATE SET v = t.v + excluded.v"), 50, [4, 3, 5]),
         (format!("DELETE FROM t {BY_KEY}"), 50, [4, 3, 5]),
         (format!("{INSERT} ON CONFLICT DO NOTHING"), 50, [3, 3, 5]),
     ] {

@@ -132,7 +132,7 @@ pub(crate) fn key_values<'a>(table: &TableDef, target: &Target, change: &'a Chan
         });
         let mut own =
             sides.flatten().filter(|(column, _)| unwidened(column).as_column() == Some(target.columns[at].id));
-        own.find(|(_, value)| !reads_column(value)).map(|(_, value)| (at, value))
+        own.find(|(_, value)| is_known_ahead(value)).map(|(_, value)| (at, value))
     };
     table
         .valid_keys()
@@ -206,18 +206,16 @@ fn calls_only(expr: &Expr, allowed: &mut dyn FnMut(&Call) -> bool) -> bool {
     holds
 }
 
-/// Whether it is a parameter, perhaps with casts.
+/// Whether the parameters alone decide its value, as they do for `$1::int`, `NEW.id` and `i + 1`.
 pub(crate) fn is_input(expr: &Expr) -> bool {
-    match &expr.kind {
-        ExprKind::Cast(inner, _) => is_input(inner),
-        kind => matches!(kind, ExprKind::Parameter(_)),
-    }
+    reads_parameter(expr) && is_known_ahead(expr)
 }
 
-fn reads_column(expr: &Expr) -> bool {
-    let mut reads = false;
-    expr.visit(&mut |part| reads |= part.as_column().is_some());
-    reads
+/// Whether it can be computed before any row is read.
+pub(crate) fn is_known_ahead(expr: &Expr) -> bool {
+    let mut reads_column = false;
+    expr.visit(&mut |part| reads_column |= part.as_column().is_some());
+    !reads_column && is_pure(expr)
 }
 
 fn reads_parameter(expr: &Expr) -> bool {

@@ -46,8 +46,12 @@ impl Transaction {
         }
         let has_all_columns = self.view.table_by_id(table.id).is_some_and(|now| now.next_column == table.next_column);
         let Some(chunk) = self.view.chunks(table.id).find(time, slot).cloned() else { return Ok(None) };
+        // The newest catalog lacks a chunk that was dropped, and one that this transaction is adding.
+        let key = ChunkKey::of(&chunk);
+        let is_added = || self.touched.contains_key(&chunk.id) && self.base.chunk(key).is_none();
+        let exists = self.followed.chunk(key).is_some() || is_added();
         // Cursors follow rows by their addresses.
-        if !has_all_columns || !self.watches.is_empty() || self.followed.chunk(ChunkKey::of(&chunk)).is_none() {
+        if !has_all_columns || !self.watches.is_empty() || !exists {
             return Ok(None);
         }
         let held = self.touched.get(&chunk.id).cloned().unwrap_or_else(|| self.first_holders(&chunk));

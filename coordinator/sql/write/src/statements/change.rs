@@ -15,7 +15,6 @@ use arrow::datatypes::{Int64Type, SchemaRef};
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
-use exec::change::KeyedWrite;
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::target::Narrowing;
@@ -137,9 +136,8 @@ pub(crate) async fn prepare(
     Ok(ChangePlan {
         cursor: change.cursor.clone(),
         query: session.prepare(Arc::new(select), &own).await?,
-        keyed: KeyedWrite::of_change(table, &bound.write.target, change)
-            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty() && returning.drawn.is_empty()))
-            .map(KeyedPlan::new),
+        keyed: KeyedPlan::of_change(session, bound, table, change)
+            .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty() && returning.drawn.is_empty())),
         joined: change.is_joined && is_stored,
         old,
         event,

@@ -1,10 +1,13 @@
 //! UPDATE, DELETE and upsert of one row by a unique key, in one call to the row's node (`exec::change`). Wherever that declines,
 //! nothing has happened, and the statement runs its query.
 
+use crate::batching::is_known_ahead;
 use crate::context::{QueryPlan, Session, allows_changes_on_nodes};
 use crate::event::{Changes, Progress, Writing};
+use crate::expressions::ParameterExpressions;
 use crate::writer::Writer;
 use arrow::array::RecordBatch;
+use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
 use definitions::{Settings, TableDef};
 use exec::change::{KeyedWrite, RunOptions};
@@ -12,6 +15,7 @@ use gateway::KeyedChange;
 use proto::ipc::decode_body;
 use proto::{Result, Shortcut, WriteKind};
 use std::sync::atomic::{AtomicU32, Ordering};
+use tree::{Change, Expr, ExprKind};
 
 /// After a run has quickly changed its row, so many count on the same and travel with their commits. A wrong guess costs a
 /// failed commit, after which the statement is executed again (`autocommit`).
@@ -19,6 +23,8 @@ const GUESSES_MAX: u32 = 32;
 
 pub(crate) struct KeyedPlan {
     write: KeyedWrite,
+    /// The number of the statement's parameters, and the further ones that the session computes from them.
+    computed: Option<(usize, ParameterExpressions)>,
     guesses_left: AtomicU32,
 }
 
@@ -42,7 +48,30 @@ enum Outcome {
 
 impl KeyedPlan {
     pub fn new(write: KeyedWrite) -> KeyedPlan {
-        KeyedPlan { write, guesses_left: AtomicU32::new(0) }
+        KeyedPlan { write, computed: None, guesses_left: AtomicU32::new(0) }
+    }
+
+    /// For an UPDATE or a DELETE. If a node cannot run it as it is, as with `WHERE id = $1 + 1` or `WHERE id = NEW.id`, the session
+    /// computes all that needs no row.
+    pub fn of_change(session: &Session, bound: &BoundWrite, table: &TableDef, change: &Change) -> Option<KeyedPlan> {
+        let target = &bound.write.target;
+        if let Some(write) = KeyedWrite::of_change(table, target, change) {
+            return Some(KeyedPlan::new(write));
+        }
+        (change.from == target.source()).then_some(())?;
+        let (mut change, mut values, params_count) = (change.clone(), Vec::<Expr>::new(), bound.parameters.len());
+        for expr in change.set.iter_mut().flatten().map(|(_, value)| value).chain(&mut change.filter) {
+            expr.visit_mut(&mut |part| {
+                if !matches!(part.kind, ExprKind::Parameter(_) | ExprKind::Constant(_)) && is_known_ahead(part) {
+                    let parameter = Expr::new(part.ty.clone(), ExprKind::Parameter(params_count + values.len()));
+                    values.push(std::mem::replace(part, parameter));
+                }
+            });
+        }
+        (!values.is_empty()).then_some(())?;
+        let write = KeyedWrite::of_change(table, target, &change)?;
+        let computed = ParameterExpressions::new(session, values, &bound.parameters).ok()?;
+        Some(KeyedPlan { computed: Some((params_count, computed)), ..KeyedPlan::new(write) })
     }
 
     /// `false`: the statement needs its query.
@@ -79,7 +108,19 @@ impl KeyedPlan {
         if !allows_changes_on_nodes(session, table) {
             return Ok(None);
         }
-        let Some(run) = self.write.with_values(table, params, proposed) else { return Ok(None) };
+        let mut completed = None;
+        if let Some((params_count, computed)) = &self.computed {
+            // The query reports an error, if the statement gets as far as that value.
+            let Ok(values) = Box::pin(computed.evaluate(session, &[params])).await else { return Ok(None) };
+            let values = values.iter().map(|value| ScalarValue::try_from_array(value, 0).ok());
+            completed = params[..*params_count].iter().cloned().map(Some).chain(values).collect::<Option<Vec<_>>>();
+            if completed.is_none() {
+                return Ok(None);
+            }
+        }
+        let Some(run) = self.write.with_values(table, completed.as_deref().unwrap_or(params), proposed) else {
+            return Ok(None);
+        };
         if is_delete && writer.removal(session).await?.concerns(run.time) {
             return Ok(None);
         }

@@ -1,6 +1,6 @@
 //! Which statements can run by key, and their programs.
 
-use super::{BYTES_MAX, Program};
+use super::{PROGRAM_BYTES_MAX, Program};
 use datafusion::scalar::ScalarValue;
 use definitions::Constraint::{Check, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, KeyDef, TableDef};
@@ -94,7 +94,7 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
     }
     let Parts { key, proposed, mut condition, set } = parts;
     let (mut set, checks) = match set {
-        Some(set) => (Some(assignments(table, set)?), checks(table, &target.columns)?),
+        Some(set) => (Some(assignments(table, set)?), checks(table, &target.columns, set)?),
         None => (None, Vec::new()),
     };
     let mut inputs = [&target.columns[..], &proposed].concat();
@@ -122,7 +122,7 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
         set,
         checks,
     };
-    let program = serde_json::to_string(&program).ok().filter(|text| text.len() <= BYTES_MAX)?;
+    let program = serde_json::to_string(&program).ok().filter(|text| text.len() <= PROGRAM_BYTES_MAX)?;
     Some(KeyedWrite { program, key, parameters })
 }
 
@@ -144,10 +144,22 @@ fn assignments(table: &TableDef, set: &[(ColumnId, Expr)]) -> Option<Vec<(usize,
     set.iter().map(|(id, value)| Some((table.position(*id).filter(|_| !is_of_key(*id))?, value.clone()))).collect()
 }
 
-fn checks(table: &TableDef, row: &[Column]) -> Option<Vec<Expr>> {
+/// Without those that held for the row before, and read nothing that changes.
+fn checks(table: &TableDef, row: &[Column], set: &[(ColumnId, Expr)]) -> Option<Vec<Expr>> {
     let column =
         |read: StoredColumn| row[table.position(read.id).expect("a check reads the columns of its table")].read();
-    table.checks.iter().map(|check| check.condition.over(&column).ok().filter(|expr| is_cheap(expr, row))).collect()
+    let mut needed = Vec::new();
+    for check in &table.checks {
+        let condition = check.condition.over(&column).ok()?;
+        let still_holds = !check.is_unvalidated
+            && condition.volatility() == Volatility::Immutable
+            && !condition.needs_inlining()
+            && set.iter().all(|(id, _)| !check.condition.reads(*id));
+        if !still_holds {
+            needed.push(is_cheap(&condition, row).then_some(condition)?);
+        }
+    }
+    Some(needed)
 }
 
 /// Whether a node can compute it from the inputs and the parameters alone, in little time.

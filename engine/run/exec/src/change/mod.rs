@@ -25,8 +25,12 @@ use proto::{CommitSeq, Scalar, Shortcuts, SubTxn};
 use serde::{Deserialize, Serialize};
 use tree::{Column, Expr};
 
-/// Of a request, and of a row. Larger ones take the way of a query.
-const BYTES_MAX: usize = 32 << 10;
+/// Of the values of a request, and of a stored value that an expression reads. Larger ones take the way of a query.
+const VALUES_BYTES_MAX: usize = 32 << 10;
+/// It describes each column in about 150 bytes.
+const PROGRAM_BYTES_MAX: usize = 128 << 10;
+/// Of a whole row, whose other columns are only copied.
+const ROW_BYTES_MAX: usize = 1 << 20;
 
 /// What all executions of a statement share. It travels as JSON.
 #[derive(Serialize, Deserialize)]
@@ -42,7 +46,7 @@ struct Program {
     condition: Option<Expr>,
     /// The new values, by the positions of their columns; `None` for DELETE.
     set: Option<Vec<(usize, Expr)>>,
-    /// The table's constraints. They read the successor in the place of the stored row.
+    /// The table's constraints that the change may violate. They read the successor in the place of the stored row.
     checks: Vec<Expr>,
 }
 

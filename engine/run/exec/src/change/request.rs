@@ -1,7 +1,7 @@
 //! One execution of a write by key, as its gateway sends it.
 
 use super::compile::{KeyValue, KeyedWrite};
-use super::{BYTES_MAX, Request};
+use super::{Request, VALUES_BYTES_MAX};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
@@ -96,6 +96,6 @@ impl KeyedRun<'_> {
             wants_deleted: options.wants_deleted,
         };
         let body = postcard::to_extend(&request, Vec::<u8>::with_capacity(self.program.len() + 256)).ok()?;
-        (body.len() <= BYTES_MAX).then(|| body.into())
+        (body.len() <= self.program.len() + VALUES_BYTES_MAX).then(|| body.into())
     }
 }

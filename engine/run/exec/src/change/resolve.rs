@@ -1,6 +1,6 @@
 //! The node's part: from a write by key to a removal and a new row.
 
-use super::{BYTES_MAX, Program, Request};
+use super::{Program, ROW_BYTES_MAX, Request, VALUES_BYTES_MAX};
 use crate::light::is_light_expr;
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
@@ -12,13 +12,14 @@ use definitions::cache::Cache;
 use definitions::{ColumnDef, Settings, Stage};
 use lowering::{Evaluator, Ready, Surroundings, fitted_array};
 use proto::data_node::FIELD_ID;
-use proto::footprint::bytes_of;
+use proto::footprint::{array_bytes, bytes_of};
 use proto::ipc::encode_body;
 use proto::{
     ChunkWrite, ColumnId, ColumnPredicate, OwnChanges, PredicateKind, QueryId, ReplicaId, Resolved, Scalar, Shortcut,
     TxnId, WriteKind, in_place,
 };
 use std::cell::LazyCell;
+use std::collections::HashSet;
 use std::sync::Arc;
 use tree::{Column, Expr};
 use types::{Styles, TimeZone};
@@ -42,6 +43,8 @@ struct Compiled {
     condition: Vec<Computation>,
     set: Vec<Computation>,
     checks: Vec<Computation>,
+    /// The positions of the stored columns that any of these reads.
+    read: Vec<usize>,
 }
 
 /// One expression.
@@ -89,16 +92,18 @@ impl Resolver {
             return Some(resolved);
         };
         let old = &found.columns()[..width];
-        let removal = || Some(write(WriteKind::Delete, encode_body(&found.project(&[width, width + 1]).ok()?).ok()?));
+        let are_small =
+            |row: &[ArrayRef]| compiled.read.iter().all(|at| array_bytes(row[*at].as_ref()) <= VALUES_BYTES_MAX);
+        are_small(old).then_some(())?;
+        let claim = |kind| Some(write(kind, encode_body(&found.project(&[width, width + 1]).ok()?).ok()?));
         if evaluate(&compiled.condition, old)?.iter().any(|outcome| truth(outcome) != Some(true)) {
             if program.inserts {
-                // DO UPDATE must lock the row on all replicas, which is left to its query.
-                program.set.as_ref().filter(|set| set.is_empty())?;
-                resolved.met = Some(removal()?);
+                let updates = program.set.as_ref().is_some_and(|set| !set.is_empty());
+                resolved.met = Some(claim(if updates { WriteKind::Lock } else { WriteKind::Delete })?);
             }
             return Some(resolved);
         }
-        resolved.writes.push(removal()?);
+        resolved.writes.push(claim(WriteKind::Delete)?);
         let Some(set) = &program.set else {
             let deleted = if request.wants_deleted { compiled.body(old)? } else { Bytes::new() };
             return Some(Resolved { deleted, ..resolved });
@@ -107,7 +112,7 @@ impl Resolver {
         for ((at, _), value) in set.iter().zip(evaluate(&compiled.set, old)?) {
             new[*at] = fitted_array(&program.columns[*at].name, &program.columns[*at].ty, &value, context).ok()?;
         }
-        if evaluate(&compiled.checks, &new)?.iter().any(|outcome| truth(outcome) == Some(false)) {
+        if !are_small(&new) || evaluate(&compiled.checks, &new)?.iter().any(|outcome| truth(outcome) == Some(false)) {
             return None;
         }
         resolved.writes.push(write(WriteKind::Insert, compiled.body(&new)?));
@@ -169,7 +174,7 @@ impl Resolver {
                 _ => return None,
             }
         }
-        found.as_ref().is_none_or(|row| bytes_of(row) <= BYTES_MAX).then_some(found)
+        found.as_ref().is_none_or(|row| bytes_of(row) <= ROW_BYTES_MAX).then_some(found)
     }
 }
 
@@ -187,6 +192,10 @@ impl Compiled {
         let rows = &program.inputs[..program.columns.len() * (1 + usize::from(program.inserts))];
         let mut constants = Vec::new();
         set.iter().chain(&program.condition).for_each(|expr| constant_parts(expr, rows, &mut constants));
+        let mut ids = HashSet::new();
+        for expr in set.iter().chain(&program.condition).chain(&program.checks) {
+            expr.visit(&mut |part| ids.extend(part.as_column()));
+        }
         let around = Surroundings::alone(settings);
         let computation = |expr: &Expr| -> proto::Result<Computation> {
             let evaluator = Evaluator::new(std::slice::from_ref(expr), &program.inputs, settings)?;
@@ -201,6 +210,7 @@ impl Compiled {
             condition: computations(program.condition.as_slice())?,
             set: computations(&set)?,
             checks: computations(&program.checks)?,
+            read: (0..program.columns.len()).filter(|at| ids.contains(&program.inputs[*at].id)).collect(),
             program,
         })
     }
@@ -208,7 +218,7 @@ impl Compiled {
     /// `None` for a NULL where none may be, and for a large row.
     fn body(&self, row: &[ArrayRef]) -> Option<Bytes> {
         let row = RecordBatch::try_new(Arc::clone(&self.schema), row.to_vec()).ok()?;
-        (bytes_of(&row) <= BYTES_MAX).then(|| encode_body(&row).ok())?
+        (bytes_of(&row) <= ROW_BYTES_MAX).then(|| encode_body(&row).ok())?
     }
 }
 
