@@ -65,7 +65,9 @@ impl JoinedPlans {
 impl JoinedPlan {
     async fn prepare(session: &mut Session, statement: &Statement, plan: &Arc<WritePlan>) -> Result<JoinedPlan> {
         let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
-        let (mut bound, _) = bound(session, |it: &Environment| bind_write(statement, &declared, it)).await?;
+        let variables = &plan.variables;
+        let bind = |it: &Environment| bind_write(statement, &declared, &Environment { variables, ..*it });
+        let (mut bound, _) = bound(session, bind).await?;
         let parameters = std::mem::take(&mut bound.parameters);
         let target = Target::of(&*session.catalog().await, &bound.write.target)?;
         let builder = Builder::after(&bound.write.target.address);
