@@ -40,6 +40,8 @@ pub enum Gate {
     DirectCopies,
     /// Servers share the work of a backup or a restore, and tell each other their SQL ports.
     BackupWorkers,
+    /// A function with `EXCEPTION` but without SQL needs no session, so a continuous aggregate that calls it stores partials.
+    Handlers,
 }
 
 impl Gate {
@@ -59,6 +61,7 @@ impl Gate {
             | Gate::RevertMarks
             | Gate::Groups
             | Gate::DirectCopies
+            | Gate::Handlers
             | Gate::BackupWorkers => 26,
         }
     }
