@@ -5,7 +5,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Arra
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use proto::data_node::FIELD_ID;
-use proto::ipc::encode_body;
+use proto::ipc::{decode_body, encode_body};
 use proto::{ChunkLayout, ChunkWrite, ColumnId, Error, ReplicaId, Result, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +36,14 @@ impl Addresses {
     pub(crate) fn one((chunk, part, row): (i64, i64, i64)) -> Addresses {
         let [chunks, parts, rows] = [chunk, part, row].map(|value| Int64Array::from(vec![value]));
         Addresses { keeps_keys: false, chunks, parts, rows, times: None }
+    }
+
+    /// Those in one of [`Addresses::writes`].
+    pub(crate) fn of_write(write: &ChunkWrite) -> Result<Addresses> {
+        let body = decode_body(write.body.clone())?;
+        let chunks: ArrayRef = Arc::new(Int64Array::from_value(i64::from(write.chunk.0), body.num_rows()));
+        let columns = [&chunks].into_iter().chain(body.columns()).map(|column| ("", Arc::clone(column)));
+        Addresses::of(&RecordBatch::try_from_iter(columns).map_err(|e| Error::internal(e.to_string()))?)
     }
 
     /// With the time column of their rows, so that continuous aggregates need not take the whole chunk for changed.

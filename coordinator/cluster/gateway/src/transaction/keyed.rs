@@ -3,7 +3,7 @@
 use super::actions::Action;
 use super::migration::Effect;
 use super::state::Transaction;
-use crate::ingest::Blocks;
+use crate::ingest::{Addresses, Blocks};
 use bytes::Bytes;
 use catalog::ChunkKey;
 use definitions::{ChunkDef, TableDef};
@@ -50,11 +50,14 @@ impl Transaction {
         let key = ChunkKey::of(&chunk);
         let is_added = || self.touched.contains_key(&chunk.id) && self.base.chunk(key).is_none();
         let exists = self.followed.chunk(key).is_some() || is_added();
-        // Cursors follow rows by their addresses.
-        if !has_all_columns || !self.watches.is_empty() || !exists {
+        if !has_all_columns || !exists {
             return Ok(None);
         }
         let held = self.touched.get(&chunk.id).cloned().unwrap_or_else(|| self.first_holders(&chunk));
+        // Cursors follow rows by their addresses, and for several replicas the answer has an identity instead.
+        if held.replicas.len() > 1 && !self.watches.is_empty() {
+            return Ok(None);
+        }
         let primary = &held.replicas[0];
         Ok((self.can_write_to(&primary.node) && self.cluster.nodes.is_sound(primary)).then_some(held))
     }
@@ -77,6 +80,10 @@ impl Transaction {
         };
         if let Some(changed) = changed.as_ref().filter(|changed| !changed.writes.is_empty()) {
             self.note_change(change)?;
+            if changed.writes[0].kind == WriteKind::Delete && !self.watches.is_empty() {
+                self.tell_watches(change.table, &Addresses::of_write(&changed.writes[0])?).await?;
+            }
+            self.watches.note_table(self.staging.sub(), &self.view, change.table.id);
             let mut blocks = Blocks::default();
             for (rank, replica) in replicas.iter().skip(1).enumerate() {
                 for write in changed.writes.iter().filter(|_| !Bug::ChangeStaysOnPrimary.is_on()) {
@@ -96,7 +103,8 @@ impl Transaction {
     /// As `write`.
     #[boxed]
     pub async fn change_at_commit(&mut self, change: &KeyedChange<'_>) -> Result<bool> {
-        let ([only], true) = (&change.chunk.replicas[..], self.staging.commits_next_block()) else { return Ok(false) };
+        let may_wait = self.staging.commits_next_block() && self.watches.is_empty();
+        let ([only], true) = (&change.chunk.replicas[..], may_wait) else { return Ok(false) };
         self.note_change(change)?;
         let mut blocks = Blocks::default();
         blocks.add(&change.chunk, 0, &only.node, change.write());

@@ -182,7 +182,7 @@ fn unrecognized() -> Error {
 
 impl Watches {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.iter().all(|watch| watch.strong_count() == 0)
     }
 
     pub(crate) fn note(&self, sub: SubTxn, changed: impl IntoIterator<Item = Watched> + Clone) {
@@ -240,8 +240,10 @@ impl Transaction {
         watch
     }
 
-    /// Notes the identities of those among the `removed` rows that may be watched under another address.
-    pub(crate) async fn note_moved(&mut self, table: &TableDef, removed: &Addresses) -> Result<()> {
+    /// Notes the `removed` rows, and the identities of those that may be watched under another address.
+    pub(crate) async fn tell_watches(&mut self, table: &TableDef, removed: &Addresses) -> Result<()> {
+        self.watches.note(self.staging.sub(), (0..removed.len()).map(|row| Watched::Row(removed.get(row))));
+        self.watches.note_table(self.staging.sub(), &self.view, table.id);
         let watches = self.watches.0.iter().filter_map(Weak::upgrade).collect::<Vec<_>>();
         for watch in watches {
             let watches_table = !watch.parts.is_empty()

@@ -6,7 +6,6 @@ use super::actions::Action;
 use super::journal::Noted;
 use super::migration::Effect;
 use super::state::Transaction;
-use super::watch::Watched;
 use crate::ingest;
 use crate::ingest::{Addresses, Block, Blocks};
 use arrow::array::RecordBatch;
@@ -312,13 +311,8 @@ impl Transaction {
         }
         self.follow_replicas().await?;
         let mut blocks = Blocks::default();
-        if kind == WriteKind::Delete {
-            let removed = (0..rows.len()).map(|row| Watched::Row(rows.get(row)));
-            self.watches.note(self.staging.sub(), removed);
-            self.watches.note_table(self.staging.sub(), &self.view, table.id);
-            if !self.watches.is_empty() {
-                Box::pin(self.note_moved(table, rows)).await?;
-            }
+        if kind == WriteKind::Delete && !self.watches.is_empty() {
+            Box::pin(self.tell_watches(table, rows)).await?;
         }
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
         let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };

@@ -56,7 +56,8 @@ pub fn parameters<'a>(
     Ok(Cow::Owned(all))
 }
 
-/// The statement has changed rows. With WHERE CURRENT OF, `successor` is the new version of its row, if there is one.
+/// The statement has changed rows. With WHERE CURRENT OF, `successor` is the new version of its row. An update by key gives none, and
+/// keeps the identity.
 ///
 /// # Errors
 /// `53200`.
@@ -74,7 +75,7 @@ pub async fn tell_cursors(
         set.extend(&change.event.set);
         used = change.cursor.as_ref().map(|cursor| name(cursor, params)).transpose()?;
     }
-    if let Some(name) = used {
+    if let Some(name) = used.filter(|_| successor.is_some() || set.is_empty()) {
         let identity = successor.map(|row| values_at(&row, positions(table))).transpose()?;
         let engine = txn.engine();
         cursors.follow(name, table, identity, generation, &engine)?;

@@ -21,7 +21,7 @@ use planner::target::Narrowing;
 use planner::{PlanNode, Title};
 use proto::{ColumnId, Result, boxed};
 use std::sync::Arc;
-use tree::{Builder, Change, Column, Expr};
+use tree::{Body, Builder, Change, Column, Expr};
 
 /// Columns of an address, in front of all others.
 const ADDRESS: usize = 3;
@@ -124,19 +124,24 @@ pub(crate) async fn prepare(
     if !incoming.fields().is_empty() {
         own.extend(spooled(Arc::clone(&incoming), &session.spool()));
     }
-    let mut select = bound.query(select);
+    let (mut select, mut keyed) = (bound.query(select), KeyedPlan::of_change(session, bound, table, change));
     if change.cursor.is_some() {
         let identity = identity_columns(table).into_iter().filter_map(|id| table.position(id));
         let identity = identity.map(|at| (&row[at], table.columns[at].nullable)).collect::<Vec<_>>();
         select.select_one_row(&identity, table.primary_key().is_some());
         if table.primary_key().is_none() {
             select.prefer_address();
+        } else if let Body::Select(rows) = &select.query.body {
+            // The further parameters name the cursor's row by its key.
+            let bound = BoundWrite { parameters: select.parameters.clone(), ..bound.clone() };
+            let change = Change { filter: rows.filter.clone(), cursor: None, ..change.clone() };
+            keyed = KeyedPlan::of_change(session, &bound, table, &change);
         }
     }
     Ok(ChangePlan {
         cursor: change.cursor.clone(),
         query: session.prepare(Arc::new(select), &own).await?,
-        keyed: KeyedPlan::of_change(session, bound, table, change)
+        keyed: keyed
             .filter(|_| returning.is_none_or(|returning| returning.carried.is_empty() && returning.drawn.is_empty())),
         joined: change.is_joined && is_stored,
         old,
