@@ -65,11 +65,11 @@ impl Queries {
 
     /// As `start`, for a fragment that is expected to be brief.
     pub(crate) fn start_brief(&self, request: FragmentRequest) -> FragmentStream {
-        if request.plan.len() + request.values.len() > IN_PLACE_BYTES_MAX {
+        if request.values.len() > IN_PLACE_BYTES_MAX {
             return self.start(request);
         }
-        let mut known = None;
-        let begun = self.workers.attempt(|| {
+        let (mut known, is_small) = (None, request.plan.len() + request.values.len() <= IN_PLACE_BYTES_MAX);
+        let begin = || {
             known = self.executor.decoded(&request).ok();
             let light = known.clone().filter(|known| known.begins_in_place())?;
             if let Some(answer) = self.executor.answer(&request, &light) {
@@ -82,12 +82,14 @@ impl Queries {
                 true => stream::iter(first).boxed(),
                 false => self.run(admission, move |_, _| Ok(stream::iter(first).chain(rest).boxed())).messages(),
             })
-        });
+        };
+        let begun = if is_small { self.workers.attempt(begin) } else { None };
         if let (None, Some(known)) = (&begun, &known) {
             known.note_given_up();
         }
         begun.flatten().unwrap_or_else(|| {
             let start = move |executor: &Executor, admission: &Arc<Admission>| {
+                let known = known.or_else(|| executor.decoded(&request).ok());
                 let answer = known.as_ref().and_then(|known| executor.answer(&request, known));
                 answer.map_or_else(|| executor.start_in(&request, known, Some(admission)), Ok)
             };

@@ -163,6 +163,11 @@ pub fn decode_tiny(body: &Bytes) -> Option<(RecordBatch, usize)> {
     Some((flat::decode(&Buffer::from_slice_ref(values), message.header_as_record_batch()?, &schema)?, values.len()))
 }
 
+/// About the size of a body's values. In a row of a wide table, the schema and the header take far more.
+pub fn values_bytes(body: &[u8]) -> usize {
+    split_header(body).and_then(|(_, rest)| split_header(rest)).map_or(body.len(), |(_, values)| values.len())
+}
+
 /// `None` unless exactly one sound batch follows `start`.
 fn decode_known(body: &Bytes, start: usize, schema: SchemaRef) -> Option<RecordBatch> {
     let (header, values) = split_header(body[start..].strip_suffix(&END)?)?;

@@ -297,7 +297,12 @@ impl OpenSegment {
     fn root(&self, id: ColumnId) -> Option<usize> {
         match id {
             SEQ | STORED_SEQ => Some(self.columns.len() - 1),
-            id => self.columns.iter().position(|column| column.id == Some(id)),
+            id => {
+                // A scan asks for each of its columns, which may be very many. Their ids mostly ascend.
+                let at = self.columns.partition_point(|column| column.id.is_some_and(|other| other < id));
+                let is_there = self.columns.get(at).is_some_and(|column| column.id == Some(id));
+                if is_there { Some(at) } else { self.columns.iter().position(|column| column.id == Some(id)) }
+            }
         }
     }
 

@@ -109,7 +109,9 @@ impl ColumnPages {
         coded: bool,
     ) -> Option<ColumnPages> {
         let schema = segment.metadata.parquet_schema();
-        let mut leaves = (0..schema.num_columns()).filter(|leaf| schema.get_column_root_idx(*leaf) == root);
+        // The leaves are in the order of their roots, and each root has at least one.
+        let leaves = (root..schema.num_columns()).skip_while(|leaf| schema.get_column_root_idx(*leaf) < root);
+        let mut leaves = leaves.take_while(|leaf| schema.get_column_root_idx(*leaf) == root);
         let (leaf, None) = (leaves.next()?, leaves.next()) else { return None };
         let column = schema.column(leaf);
         if column.max_rep_level() != 0 || column.max_def_level() > 1 {

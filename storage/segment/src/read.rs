@@ -116,10 +116,14 @@ impl SegmentScan {
         let input = Arc::new(BlockReader::new(Arc::clone(&segment), tally).of_rows(&selection.rows));
         let mut pages = BTreeMap::new();
         let mut others = Others { roots: Vec::new(), reader: None };
+        let mut are_coded = vec![true; segment.columns.len()];
+        for (column, root) in projection.columns.iter().zip(&roots) {
+            if let Some(root) = root {
+                are_coded[*root] &= is_coded(column.field.data_type());
+            }
+        }
         for root in read {
-            let mut wanted = projection.columns.iter().zip(&roots).filter(|(_, of)| **of == Some(root));
-            let coded = wanted.all(|(column, _)| is_coded(column.field.data_type()));
-            match ColumnPages::new(&segment, &input, root, coded) {
+            match ColumnPages::new(&segment, &input, root, are_coded[root]) {
                 Some(column) => drop(pages.insert(root, column)),
                 None => others.roots.push(root),
             }

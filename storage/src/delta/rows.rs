@@ -66,7 +66,7 @@ impl DeltaRows {
         // The body is a slice of a message or a log file, and would keep all of that in memory. Either each column is copied
         // as it is encoded, or all values together, or the body as a whole.
         let (tiny, tiny_bytes) = layout.time.and_then(|_| proto::ipc::decode_tiny(body)).unzip();
-        let borrowed = (layout.time.is_some() || body.len() >= ENCODED_BYTES_MIN)
+        let borrowed = (layout.time.is_some() || proto::ipc::values_bytes(body) >= ENCODED_BYTES_MIN)
             .then(|| tiny.map_or_else(|| decode(body.clone()), Ok));
         let is_copyable = |ty: &DataType| !is_list_of_views(ty) && !matches!(ty, DataType::Dictionary(..));
         let borrowed =
@@ -86,7 +86,9 @@ impl DeltaRows {
         if let Some(id) = ids.iter().find(|id| is_address(**id) || **id == SEQ) {
             return Err(StorageError::BadWrite(format!("{id} is no column of a table")));
         }
-        if let Some(twice) = ids.iter().enumerate().find_map(|(at, id)| ids[..at].contains(id).then_some(id)) {
+        if !ids.is_sorted_by(|a, b| a < b)
+            && let Some(twice) = ids.iter().enumerate().find_map(|(at, id)| ids[..at].contains(id).then_some(id))
+        {
             return Err(StorageError::BadWrite(format!("column {twice} comes twice")));
         }
         let time = layout.time.map(|time| time_bounds(&batch, &ids, time)).transpose()?.flatten();
@@ -131,12 +133,17 @@ impl DeltaRows {
     }
 
     pub fn column(&self, id: ColumnId) -> Option<&Column> {
-        Some(&self.columns[self.ids.iter().position(|other| *other == id)?])
+        Some(&self.columns[self.position(id)?])
+    }
+
+    /// A scan asks for each of its columns, which may be very many. Their ids nearly always ascend.
+    fn position(&self, id: ColumnId) -> Option<usize> {
+        self.ids.binary_search(&id).ok().or_else(|| self.ids.iter().position(|other| *other == id))
     }
 
     /// The type in which a column was written.
     pub(super) fn data_type(&self, id: ColumnId) -> Option<&DataType> {
-        Some(self.schema.field(self.ids.iter().position(|other| *other == id)?).data_type())
+        Some(self.schema.field(self.position(id)?).data_type())
     }
 
     /// The column in which `Column::look_up` may be used.

@@ -41,6 +41,7 @@ use resources::quota::Quotas;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
 use std::collections::HashMap;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -60,8 +61,10 @@ const BATCH_ROWS_MIN: usize = 1024;
 /// when the batch that is wanted was written to another one, for ever if nothing more comes. With a file for each batch
 /// there is nothing to wait for.
 const SPILL_FILE_BYTES: usize = 1;
-/// Larger plans are decoded for each run.
+/// Only a few larger plans are kept, such as those that read whole rows of a wide table. Beyond the second size, none is.
 const DECODED_BYTES_MAX: usize = 64 << 10;
+const LARGE_DECODED_BYTES_MAX: usize = 512 << 10;
+const LARGE_DECODED_MAX: NonZeroUsize = NonZeroUsize::new(16).expect("it is not zero");
 /// No process plans or runs wider than this, whatever it is asked.
 pub const STREAMS_MAX: usize = 64;
 
@@ -106,6 +109,7 @@ pub struct Executor {
     published: Sources,
     /// By the bytes of a plan, and whether it runs in one stream.
     decoded: Cache<(Bytes, bool), Arc<Decoded>>,
+    large_decoded: Cache<(Bytes, bool), Arc<Decoded>>,
 }
 
 impl Executor {
@@ -113,7 +117,8 @@ impl Executor {
         let (published, runtime) = (Sources::default(), runtime(options));
         let quotas = Quotas::new(&runtime.memory_pool);
         let (meters, decoded) = (Meters::new(options.memory_bytes), Cache::new(Shortcut::NodeCache, Stage::Planning));
-        Executor { store, clock, runtime, quotas, meters, published, decoded }
+        let large_decoded = Cache::with_capacity(Shortcut::NodeCache, Stage::Planning, LARGE_DECODED_MAX);
+        Executor { store, clock, runtime, quotas, meters, published, decoded, large_decoded }
     }
 
     /// Finds the nodes that fragments fetch rows from.
@@ -250,9 +255,10 @@ impl Executor {
     /// When the plan cannot be decoded.
     pub fn decoded(&self, request: &FragmentRequest) -> proto::Result<Arc<Decoded>> {
         let settings = settings_of(request);
-        let key = (request.plan.len() <= DECODED_BYTES_MAX)
-            .then(|| self.decoded.key((request.plan.clone(), narrows(request)), &settings));
-        if let Some(known) = key.as_ref().and_then(|key| self.decoded.get(key)) {
+        let cache = if request.plan.len() <= DECODED_BYTES_MAX { &self.decoded } else { &self.large_decoded };
+        let key = (request.plan.len() <= LARGE_DECODED_BYTES_MAX)
+            .then(|| cache.key((request.plan.clone(), narrows(request)), &settings));
+        if let Some(known) = key.as_ref().and_then(|key| cache.get(key)) {
             return Ok(known);
         }
         let runtime = self.runtime_of(request);
@@ -264,7 +270,7 @@ impl Executor {
             (is_light && only_streams(&plan)).then(|| task(config(&settings), &runtime, self.scheduling(None)));
         let decoded = Arc::new(Decoded::new(plan, is_light, context));
         if let Some(key) = key.filter(|_| decoded.is_lasting) {
-            self.decoded.put(key, Arc::clone(&decoded));
+            cache.put(key, Arc::clone(&decoded));
         }
         Ok(decoded)
     }
