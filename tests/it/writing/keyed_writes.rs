@@ -24,6 +24,8 @@ const TABLES: &str = "
     CREATE TABLE files (id integer PRIMARY KEY, seen integer, size integer, body text CHECK (body ~ '^[a-z]'));
     INSERT INTO files VALUES (1, 0, -1, repeat('a', 100000)), (2, 0, 1, repeat('b', 100000));
     ALTER TABLE files ADD CHECK (size > 0) NOT VALID;
+    CREATE TABLE ranked (id integer PRIMARY KEY, rank integer UNIQUE DEFERRABLE, n integer);
+    INSERT INTO ranked VALUES (1, 1, 0), (2, 2, 0);
     GRANT SELECT (id), UPDATE (n) ON t TO guest";
 
 /// One statement a line. Most come several times, because a statement that is known may travel with its commit.
@@ -45,6 +47,11 @@ const SCRIPT: &str = "UPDATE t SET n = n + 1 WHERE id = 1
     UPDATE files SET seen = seen + 1 WHERE id = 2
     UPDATE files SET seen = seen + length(body) WHERE id = 2 RETURNING seen, md5(body)
     UPDATE files SET body = '?' WHERE id = 2
+    UPDATE ranked SET n = n + 1 WHERE id = 1
+    UPDATE ranked SET rank = 2 WHERE id = 1
+    INSERT INTO ranked VALUES (3, 2) ON CONFLICT (id) DO NOTHING
+    BEGIN; SET CONSTRAINTS ALL DEFERRED; UPDATE ranked SET rank = 2 WHERE id = 1; UPDATE ranked SET rank = 1 WHERE id = 2; COMMIT
+    BEGIN; SET CONSTRAINTS ALL DEFERRED; UPDATE ranked SET rank = 1 WHERE id = 1; UPDATE ranked SET n = 9 WHERE id = 1; COMMIT
     UPDATE t SET n = n * 30000 WHERE id = 1
     UPDATE t SET n = NULL WHERE id = 1
     UPDATE t SET n = n + 1 / 0 WHERE id = 9

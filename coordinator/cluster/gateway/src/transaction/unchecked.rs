@@ -18,7 +18,8 @@ fn kept_bytes_max() -> usize {
 }
 
 impl Transaction {
-    pub(crate) fn note_unchecked(&mut self, table: &TableDef, rows: &RecordBatch) {
+    /// Only a row that a node has computed by itself needs a call from outside.
+    pub fn note_unchecked(&mut self, table: &TableDef, rows: &RecordBatch) {
         if rows.num_rows() > 0 && table.constraints().any(Constraint::is_checked_after_staging) {
             let before = self.unchecked.last().map_or(0, |last| last.total_bytes);
             let rows = (before + bytes_of(rows) <= kept_bytes_max()).then(|| detached(rows).ok()).flatten();

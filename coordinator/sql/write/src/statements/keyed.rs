@@ -105,6 +105,7 @@ impl KeyedPlan {
         writer: &mut Writer,
     ) -> Result<Option<Outcome>> {
         let KeyedStatement { table, query, params, proposed, is_delete, wants_row } = run;
+        let wants_row = wants_row || self.write.needs_check;
         if !allows_changes_on_nodes(session, table) {
             return Ok(None);
         }
@@ -154,6 +155,10 @@ impl KeyedPlan {
             WriteKind::Insert => (Writing::Insert, &last.body),
             _ => (Writing::Update, &last.body),
         };
-        Ok(Some(Outcome::Row(writing, decode_body(row.clone())?)))
+        let row = decode_body(row.clone())?;
+        if self.write.needs_check {
+            transaction.note_unchecked(table, &gateway::ingest::check(table, row.clone())?);
+        }
+        Ok(Some(Outcome::Row(writing, row)))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{PROGRAM_BYTES_MAX, Program};
 use datafusion::scalar::ScalarValue;
-use definitions::Constraint::{Check, ForeignKey, Key};
+use definitions::Constraint::{Check, Exclusion, ForeignKey, Key};
 use definitions::{ColumnDef, Demand, KeyDef, TableDef};
 use functions::ScalarKind;
 use functions::scalar_value::parse_scalar;
@@ -24,6 +24,8 @@ pub struct KeyedWrite {
     pub(super) key: Vec<(usize, KeyValue)>,
     /// The parameters that the program reads, by their numbers.
     pub(super) parameters: Vec<(usize, Column)>,
+    /// The new row may have other values in an exclusion constraint or a deferrable key, so the session must get it and check it.
+    pub needs_check: bool,
 }
 
 #[derive(Clone)]
@@ -84,8 +86,8 @@ impl KeyedWrite {
 fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<KeyedWrite> {
     let is_handled = table.demands().all(|demand| match demand {
         Demand::Constraint(Key(key)) => key.computed.is_none(),
-        // The node tests the checks, and `assignments` lets no key change.
-        Demand::Constraint(Check(_) | ForeignKey(_)) => true,
+        // The node tests the checks, the session tests the exclusions, and `assignments` lets no key change.
+        Demand::Constraint(Check(_) | Exclusion(_) | ForeignKey(_)) => true,
         Demand::ReferencedBy(_) => parts.set.is_some(),
         _ => false,
     });
@@ -93,6 +95,9 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
         return None;
     }
     let Parts { key, proposed, mut condition, set } = parts;
+    let needs_check = table
+        .exclusions()
+        .any(|index| !proposed.is_empty() || set.unwrap_or_default().iter().any(|(id, _)| index.reads(*id)));
     let (mut set, checks) = match set {
         Some(set) => (Some(assignments(table, set)?), checks(table, &target.columns, set)?),
         None => (None, Vec::new()),
@@ -123,7 +128,7 @@ fn compiled(table: &TableDef, target: &Target, parts: Parts<'_>) -> Option<Keyed
         checks,
     };
     let program = serde_json::to_string(&program).ok().filter(|text| text.len() <= PROGRAM_BYTES_MAX)?;
-    Some(KeyedWrite { program, key, parameters })
+    Some(KeyedWrite { program, key, parameters, needs_check })
 }
 
 /// `None` unless equal values of all columns have equal bytes.
