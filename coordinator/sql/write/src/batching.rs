@@ -48,29 +48,13 @@ impl Handover {
                 call.function.place == Place::Anywhere
             })
         };
-        let own = write.map(expressions_of).unwrap_or_default();
+        let own = write.map(Write::expressions).unwrap_or_default();
         let holds = own.into_iter().all(&mut runs_anywhere)
             && catalog::expressions(table)
                 .into_iter()
                 .all(|(part, stored)| !is_row_rule(part) || stored.expr().is_ok_and(&mut runs_anywhere));
         holds.then_some(handover)
     }
-}
-
-/// All that a statement computes, if it can run as a batch.
-fn expressions_of(write: &Write) -> Vec<&Expr> {
-    let mut all = write.returning.iter().flat_map(|returning| returning.query.expressions()).collect::<Vec<_>>();
-    let (set, condition) = match &write.action {
-        Action::Insert(insert) => {
-            all.extend(insert.rows.expressions());
-            let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
-            (update.map(|update| &update.set), update.and_then(|update| update.condition.as_ref()))
-        }
-        Action::Change(change) => (change.set.as_ref(), change.filter.as_ref()),
-        Action::Merge(_) => (None, None),
-    };
-    all.extend(set.into_iter().flatten().map(|(_, value)| value).chain(condition));
-    all
 }
 
 /// Whether a load may hand its rows to another transaction once they have passed its `Writer`. Nothing else must happen for them.
