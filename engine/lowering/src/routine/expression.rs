@@ -9,7 +9,7 @@ use functions::options::shortcuts;
 use proto::{Error, Result, Shortcut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tree::{Column, ColumnRef, Expr, ExprKind, Volatility};
+use tree::{Column, ColumnRef, Expr, ExprKind, Function, Volatility};
 
 /// It is compiled once, and serves any statement.
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub struct Expression {
     /// The slots that it reads, which are the evaluator's inputs.
     reads: Vec<usize>,
     is_volatile: bool,
+    mutable_calls: Vec<Function>,
     direct: Option<Direct>,
     evaluator: Evaluator,
 }
@@ -43,8 +44,17 @@ impl Expression {
             Ok::<_, Error>(true)
         })?;
         let (reads, inputs): (Vec<_>, Vec<_>) = inputs.into_iter().unzip();
+        let mut mutable_calls = Vec::new();
+        expr.visit(&mut |part| {
+            if let ExprKind::Call(call) = &part.kind
+                && call.function.volatility != Volatility::Immutable
+            {
+                mutable_calls.push(call.function.clone());
+            }
+        });
         Ok(Expression {
             reads,
+            mutable_calls,
             is_volatile: expr.volatility() == Volatility::Volatile,
             direct: shortcuts(&around.0).attempt(Shortcut::OwnExpressions, || Direct::of(expr)),
             evaluator: Evaluator::new_in(&[over_columns], &inputs, around)?,
@@ -53,6 +63,11 @@ impl Expression {
 
     pub fn reads(&self) -> &[usize] {
         &self.reads
+    }
+
+    /// The functions that it calls and that are not immutable.
+    pub fn mutable_calls(&self) -> &[Function] {
+        &self.mutable_calls
     }
 
     /// As [`Evaluator::calls_session`].

@@ -47,7 +47,7 @@ impl Run<'_> {
         value
     }
 
-    async fn bound(&mut self, session: &mut Session, site: usize) -> Result<Arc<Bound>> {
+    pub async fn bound(&mut self, session: &mut Session, site: usize) -> Result<Arc<Bound>> {
         let generation = self.sites.generation;
         if let Some(used) = self.sites.used[site].as_ref().filter(|used| used.generation == generation) {
             return Ok(Arc::clone(&used.bound));
