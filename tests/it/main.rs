@@ -80,6 +80,7 @@ mod tsbs;
 mod tutorial;
 #[cfg(debug_assertions)]
 mod upgrades;
+mod variables;
 mod watched;
 mod wire;
 mod writing;

@@ -1,8 +1,10 @@
-//! Arithmetic, comparisons and logic on single numbers and booleans, without arrays. Loops spend their time here.
+//! Arithmetic, comparisons and logic on single values, without Arrow's arrays. Loops spend their time here.
 //!
 //! It reports no errors. Where a result is out of the ordinary it gives up, and the evaluator decides. These operations have no
 //! effects, so they may be computed twice.
 
+use super::part::{Part, builtin_call, integer};
+use super::slot::Slot;
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::ColumnarValue;
@@ -15,10 +17,18 @@ const DEPTH_MAX: usize = 50;
 /// The most decimal places that 128 bits hold.
 const SCALE_MAX: u16 = 38;
 
+/// Longer texts are left to the evaluator, which applies the limits of memory.
+const JOINED_BYTES_MAX: usize = 64 << 10;
+
 #[derive(Debug)]
 pub(super) enum Direct {
     /// A slot of any type.
     Copy(usize),
+    Text(String),
+    /// Texts and integers, as one text.
+    Joined(Vec<Direct>),
+    /// A part of any type, with its keys.
+    Part(Part, Vec<Direct>),
     Computed(Node, Kind),
 }
 
@@ -58,6 +68,9 @@ pub(super) enum Node {
     Slot(usize),
     /// A field of the record in a slot.
     Field(usize, usize),
+    Part(Box<Direct>),
+    /// The integer that a text spells.
+    Parsed(Box<Direct>, Kind),
     /// Of an exact number, to another number.
     Cast(Box<Node>, Kind),
     Arithmetic(Box<[Node; 2]>, Operator, Kind),
@@ -66,20 +79,53 @@ pub(super) enum Node {
     Logic(Vec<Node>, bool),
     Not(Box<Node>),
     Is(Box<Node>, Value),
+    /// Conditions with their results, and the result if none holds.
+    Case(Vec<(Node, Node)>, Box<Node>),
+    Coalesce(Vec<Node>),
+    /// `greatest` or `least`, with how a value compares to one that it beats.
+    Extreme(Vec<Node>, Comparison),
+    Abs(Box<Node>, Kind),
 }
 
 impl Direct {
     pub fn of(expr: &Expr) -> Option<Direct> {
-        match expr.kind {
-            ExprKind::Parameter(slot) => Some(Direct::Copy(slot)),
-            _ => Some(Direct::Computed(Node::of(expr, 0)?, Kind::of(&expr.ty)?)),
+        Direct::at_depth(expr, 0)
+    }
+
+    fn at_depth(expr: &Expr, depth: usize) -> Option<Direct> {
+        let joined = |pieces: &[Expr]| {
+            let piece = |piece: &Expr| match piece.ty {
+                PgType::Text | PgType::Varchar(_) | PgType::Int4 | PgType::Int8 => Direct::at_depth(piece, depth + 1),
+                _ => None,
+            };
+            pieces.iter().map(piece).collect::<Option<Vec<_>>>().map(Direct::Joined)
+        };
+        let is_text = matches!(expr.ty, PgType::Text | PgType::Varchar(None));
+        match (&expr.kind, Part::of(expr)) {
+            _ if depth >= DEPTH_MAX => None,
+            (ExprKind::Parameter(slot), _) => Some(Direct::Copy(*slot)),
+            (ExprKind::Constant(Constant::Text(text)), _) if expr.ty == PgType::Text => {
+                Some(Direct::Text(text.clone()))
+            }
+            (_, Some((part, keys))) => {
+                let keys = keys.into_iter().map(|key| Direct::at_depth(key, depth + 1));
+                Some(Direct::Part(part, keys.collect::<Option<_>>()?))
+            }
+            (ExprKind::Cast(value, _), _) if is_text => joined(std::slice::from_ref(value.as_ref())),
+            _ if is_text => joined(builtin_call(expr).filter(|(name, _)| *name == "text_concat")?.1),
+            _ => Some(Direct::Computed(Node::of(expr, depth)?, Kind::of(&expr.ty)?)),
         }
     }
 
     /// `None` if it gives up, or if a slot differs from row to row.
-    pub fn value(&self, slots: &[ColumnarValue]) -> Option<ColumnarValue> {
+    pub fn value(&self, slots: &[Slot]) -> Option<ColumnarValue> {
         let (value, kind) = match self {
-            Direct::Copy(slot) => return Some(slots[*slot].clone()),
+            Direct::Copy(slot) => return slots[*slot].whole().ok().cloned(),
+            Direct::Text(text) => return Some(ColumnarValue::Scalar(ScalarValue::Utf8(Some(text.clone())))),
+            Direct::Joined(pieces) => return joined(pieces, slots).map(ColumnarValue::Scalar),
+            Direct::Part(part, keys) => {
+                return part.read(slots, keys.iter().map(|key| scalar(key.value(slots)?))).map(ColumnarValue::Scalar);
+            }
             Direct::Computed(node, kind) => (node.value(slots)?, kind),
         };
         let integer = if let Value::Integer(value) = value { Some(value) } else { None };
@@ -99,6 +145,26 @@ impl Direct {
             }),
         }))
     }
+}
+
+fn joined(pieces: &[Direct], slots: &[Slot]) -> Option<ScalarValue> {
+    let mut whole = Some(String::new());
+    for piece in pieces {
+        let piece = match scalar(piece.value(slots)?)? {
+            ScalarValue::Utf8(text) => text,
+            other => integer(&other)?.map(|number| number.to_string()),
+        };
+        whole = match whole.zip(piece) {
+            Some((text, piece)) if text.len() + piece.len() > JOINED_BYTES_MAX => return None,
+            both => both.map(|(text, piece)| text + piece.as_str()),
+        };
+    }
+    Some(ScalarValue::Utf8(whole))
+}
+
+/// The value, unless it differs from row to row.
+pub(super) fn scalar(value: ColumnarValue) -> Option<ScalarValue> {
+    if let ColumnarValue::Scalar(value) = value { Some(value) } else { None }
 }
 
 impl Kind {
@@ -164,6 +230,17 @@ impl Node {
         let kind = Kind::of(&expr.ty).filter(|_| depth < DEPTH_MAX)?;
         let part = |part: &Expr| Node::of(part, depth + 1);
         let parts = |parts: &[Expr]| parts.iter().map(part).collect::<Option<Vec<_>>>();
+        let result = |own: &Expr| part(own).filter(|_| own.ty == expr.ty);
+        let results = |all: &[Expr]| all.iter().map(result).collect::<Option<Vec<_>>>();
+        let is_integer = matches!(kind, Kind::Int2 | Kind::Int4 | Kind::Int8);
+        match builtin_call(expr) {
+            _ if Part::of(expr).is_some() => return Some(Node::Part(Box::new(Direct::at_depth(expr, depth)?))),
+            Some(("coalesce", args)) => return results(args).map(Node::Coalesce),
+            Some(("greatest", args)) => return Some(Node::Extreme(results(args)?, Comparison::Gt)),
+            Some(("least", args)) => return Some(Node::Extreme(results(args)?, Comparison::Lt)),
+            Some(("abs", [value])) => return Some(Node::Abs(Box::new(result(value)?), kind)),
+            _ => {}
+        }
         Some(match &expr.kind {
             ExprKind::Parameter(slot) => Node::Slot(*slot),
             ExprKind::Field(record, position) => match record.kind {
@@ -180,6 +257,7 @@ impl Node {
                 (PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Numeric(None), _) if kind != Kind::Bool => {
                     Node::Cast(Box::new(part(value)?), kind)
                 }
+                (PgType::Text, _) if is_integer => Node::Parsed(Box::new(Direct::at_depth(value, depth + 1)?), kind),
                 _ => return None,
             },
             ExprKind::Call(call) => {
@@ -196,6 +274,11 @@ impl Node {
             ExprKind::Compare { left, op, right } => Node::Compare(Box::new([part(left)?, part(right)?]), *op),
             ExprKind::And(all) => Node::Logic(parts(all)?, false),
             ExprKind::Or(all) => Node::Logic(parts(all)?, true),
+            ExprKind::Case(case) if case.operand.is_none() => {
+                let branches = case.branches.iter().map(|(condition, then)| Some((part(condition)?, result(then)?)));
+                let otherwise = case.otherwise.as_ref().map_or(Some(Node::Constant(Value::Null)), result)?;
+                Node::Case(branches.collect::<Option<_>>()?, Box::new(otherwise))
+            }
             ExprKind::Not(value) => Node::Not(Box::new(part(value)?)),
             ExprKind::Is { value, test, negated } => {
                 let wanted = if *test == Test::Null { Value::Null } else { Value::Bool(*test == Test::True) };
@@ -206,19 +289,21 @@ impl Node {
         })
     }
 
-    fn value(&self, slots: &[ColumnarValue]) -> Option<Value> {
+    fn value(&self, slots: &[Slot]) -> Option<Value> {
         match self {
             Node::Constant(value) => Some(*value),
-            Node::Slot(slot) => match &slots[*slot] {
-                ColumnarValue::Scalar(value) => Value::of(value),
-                ColumnarValue::Array(_) => None,
-            },
-            Node::Field(slot, position) => match &slots[*slot] {
-                ColumnarValue::Scalar(ScalarValue::Struct(record)) if record.is_null(0) => Some(Value::Null),
-                ColumnarValue::Scalar(ScalarValue::Struct(record)) => {
+            Node::Slot(slot) => Value::of(slots[*slot].scalar()?),
+            Node::Field(slot, position) => match slots[*slot].scalar()? {
+                ScalarValue::Struct(record) if record.is_null(0) => Some(Value::Null),
+                ScalarValue::Struct(record) => {
                     Value::of(&ScalarValue::try_from_array(record.columns().get(*position)?, 0).ok()?)
                 }
                 _ => None,
+            },
+            Node::Part(part) => Value::of(&scalar(part.value(slots)?)?),
+            Node::Parsed(text, kind) => match scalar(text.value(slots)?)?.try_as_str()? {
+                Some(text) => kind.fitted(text.parse().ok()?),
+                None => Some(Value::Null),
             },
             Node::Cast(value, kind) => match value.value(slots)? {
                 Value::Integer(value) => kind.fitted(value),
@@ -250,6 +335,28 @@ impl Node {
                 Some(if let Value::Bool(value) = value.value(slots)? { Value::Bool(!value) } else { Value::Null })
             }
             Node::Is(value, wanted) => Some(Value::Bool(value.value(slots)? == *wanted)),
+            Node::Case(branches, otherwise) => {
+                for (condition, then) in branches {
+                    if condition.value(slots)? == Value::Bool(true) {
+                        return then.value(slots);
+                    }
+                }
+                otherwise.value(slots)
+            }
+            Node::Coalesce(all) => all
+                .iter()
+                .map(|own| own.value(slots))
+                .find(|own| *own != Some(Value::Null))
+                .unwrap_or(Some(Value::Null)),
+            Node::Extreme(all, beats) => {
+                all.iter().try_fold(Value::Null, |best, own| extreme(best, own.value(slots)?, *beats))
+            }
+            Node::Abs(value, kind) => match value.value(slots)? {
+                Value::Integer(value) => kind.fitted(value.checked_abs()?),
+                Value::Float(value) => Some(Value::Float(value.abs())),
+                Value::Decimal(digits, scale) => Some(Value::Decimal(digits.checked_abs()?, scale)),
+                null => Some(null),
+            },
         }
     }
 }
@@ -311,6 +418,11 @@ fn floats(left: f64, operator: Operator, right: f64) -> Option<f64> {
         Operator::Remainder => return None,
     };
     (result.is_finite() && (result != 0.0 || !may_underflow)).then_some(result)
+}
+
+/// Of equal values the first one counts.
+fn extreme(best: Value, next: Value, beats: Comparison) -> Option<Value> {
+    Some(if best == Value::Null || compared(next, beats, best)? == Value::Bool(true) { next } else { best })
 }
 
 fn compared(left: Value, op: Comparison, right: Value) -> Option<Value> {

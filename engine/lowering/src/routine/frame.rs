@@ -1,5 +1,6 @@
 //! The slots of rows that are at the same step, and what each step does to them.
 
+use super::slot::Slot;
 use super::{held_as, null};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, StructArray};
 use arrow::compute::{FilterBuilder, interleave};
@@ -20,7 +21,7 @@ pub struct Frame {
     pub at: usize,
     /// The positions of the rows in their batch, ascending. There is at least one.
     pub(super) rows: Vec<u32>,
-    pub(super) values: Vec<ColumnarValue>,
+    pub(super) slots: Vec<Slot>,
 }
 
 /// What the driver is to do after a step.
@@ -38,16 +39,16 @@ impl Frame {
     /// # Errors
     /// For an input that is not of its slot's type.
     pub fn new(inputs: Vec<ColumnarValue>, types: &[PgType], rows_count: usize) -> Result<Frame> {
-        let mut frame = Frame { at: 0, rows: (0..rows_count as u32).collect(), values: Vec::new() };
+        let mut frame = Frame { at: 0, rows: (0..rows_count as u32).collect(), slots: Vec::with_capacity(types.len()) };
         for (input, ty) in inputs.into_iter().zip(types) {
-            frame.values.push(match input {
+            frame.slots.push(Slot::from(match input {
                 ColumnarValue::Scalar(value) if value.data_type() == ty.arrow() => ColumnarValue::Scalar(value),
                 ColumnarValue::Scalar(value) => only(&held_as(&value.to_array().map_err(from_datafusion)?, ty)?)?,
                 ColumnarValue::Array(values) => Frame::held(held_as(&values, ty)?)?,
-            });
+            }));
         }
-        let rest = types[frame.values.len()..].iter().map(|ty| ColumnarValue::Scalar(null(ty)));
-        frame.values.extend(rest);
+        let rest = types[frame.slots.len()..].iter().map(|ty| Slot::from(null(ty)));
+        frame.slots.extend(rest);
         Ok(frame)
     }
 
@@ -56,17 +57,22 @@ impl Frame {
     /// # Errors
     /// None for the types that slots have.
     pub fn value(&self, slot: usize) -> Result<ScalarValue> {
-        match &self.values[slot] {
+        match self.slots[slot].whole()? {
             ColumnarValue::Scalar(value) => Ok(value.clone()),
             ColumnarValue::Array(values) => ScalarValue::try_from_array(values, 0).map_err(from_datafusion),
         }
     }
 
-    pub fn set(&mut self, slot: usize, value: ScalarValue) {
-        self.values[slot] = ColumnarValue::Scalar(value);
+    /// Whether the slot holds a large array or text, whose [`Frame::value`] may be a copy.
+    pub fn is_bulky(&self, slot: usize) -> bool {
+        self.slots[slot].is_bulky()
     }
 
-    /// Executes the next step. `value` is that of its expression, if it has one.
+    pub fn set(&mut self, slot: usize, value: ScalarValue) {
+        self.slots[slot] = value.into();
+    }
+
+    /// Executes the next step. `value` is that of its expression, unless it has none or has changed its target in place.
     ///
     /// # Errors
     /// What the step raises.
@@ -82,8 +88,10 @@ impl Frame {
             (Step::JumpUnless { to, .. }, Some(ColumnarValue::Array(truths))) => {
                 return self.jump_unless(truths.as_boolean(), *to);
             }
-            (Step::Assign { .. } | Step::JumpUnless { .. }, None) => {
-                return Err(Error::internal("a step lacks its value"));
+            (Step::Assign { .. }, None) | (Step::Guard(_), _) => {}
+            (Step::JumpUnless { .. }, None) => return Err(Error::internal("a step lacks its value")),
+            (Step::RaiseAgain { .. } | Step::Diagnose { .. }, _) => {
+                return Err(Error::internal("a frame does not know the errors that were caught"));
             }
             (Step::Jump(to), _) => self.at = *to,
             (Step::Count { range, variable, end }, _) => return self.count(range, *variable, *end),
@@ -134,20 +142,22 @@ impl Frame {
         if let Some(message) = target.if_null.as_ref().filter(|_| has_null()) {
             return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message));
         }
-        self.values[target.slot] = match &target.field {
+        let former = &self.slots[target.slot];
+        let value = match &target.field {
             // For a field of a named composite type, the value is the whole new row.
-            Some(name) if self.values[target.slot].data_type().is_nested() => {
-                Frame::held(with_field(&self.values[target.slot], name, &value, self.rows.len())?)?
+            Some(name) if former.whole()?.data_type().is_nested() => {
+                Frame::held(with_field(former.whole()?, name, &value, self.rows.len())?)?
             }
             _ => value,
         };
+        self.slots[target.slot] = value.into();
         Ok(())
     }
 
     fn count(&mut self, range: &Range, variable: usize, end: usize) -> Result<Flow> {
         let slots = [range.next, range.last, range.by];
-        let integer = |slot: usize| match self.values[slot] {
-            ColumnarValue::Scalar(ScalarValue::Int32(value)) => Some(value),
+        let integer = |slot: usize| match self.slots[slot].scalar() {
+            Some(ScalarValue::Int32(value)) => Some(*value),
             _ => None,
         };
         if let [Some(next), Some(last), Some(by)] = slots.map(integer) {
@@ -161,14 +171,14 @@ impl Frame {
             }
             return Ok(Flow::Next);
         }
-        let [next, last, by] = slots.map(|slot| self.values[slot].to_array(self.rows.len()).map_err(from_datafusion));
+        let [next, last, by] = slots.map(|slot| self.array(slot, &PgType::Int4));
         let (next, last, by) = (next?, last?, by?);
         let [nexts, lasts, bys] = [&next, &last, &by].map(|values| values.as_primitive::<Int32Type>().iter());
         let rows = nexts.zip(lasts).zip(bys).map(|((next, last), by)| advanced(next, last, by, range.reverse));
         let rows = rows.collect::<Result<Vec<_>>>()?;
-        self.values[variable] = ColumnarValue::Array(next);
-        self.values[range.next] =
-            ColumnarValue::Array(Arc::new(rows.iter().map(|row| row.flatten()).collect::<Int32Array>()));
+        self.slots[variable] = ColumnarValue::Array(next).into();
+        self.slots[range.next] =
+            ColumnarValue::Array(Arc::new(rows.iter().map(|row| row.flatten()).collect::<Int32Array>())).into();
         let flow = self.jump_unless(&rows.iter().map(|row| Some(row.is_some())).collect(), end)?;
         if self.at != end {
             self.set(range.has_run, ScalarValue::Boolean(Some(true)));
@@ -191,28 +201,27 @@ impl Frame {
         Ok(Flow::Next)
     }
 
-    fn filtered(&self, kept: &BooleanArray) -> Result<Frame> {
+    pub(super) fn filtered(&self, kept: &BooleanArray) -> Result<Frame> {
         let rows = kept.values().set_indices().map(|row| self.rows[row]).collect();
-        let (mut frame, filter) =
-            (Frame { at: self.at, rows, values: Vec::new() }, FilterBuilder::new(kept).optimize().build());
-        for value in &self.values {
-            frame.values.push(match value {
-                ColumnarValue::Scalar(_) => value.clone(),
-                ColumnarValue::Array(values) => {
-                    Frame::held(filter.filter(values).map_err(|error| from_datafusion(error.into()))?)?
-                }
-            });
-        }
-        Ok(frame)
+        let filter = FilterBuilder::new(kept).optimize().build();
+        self.with_rows(rows, |values| filter.filter(values).map_err(|error| from_datafusion(error.into())))
     }
 
-    /// The frame of one of its rows.
-    pub(super) fn row(&self, row: usize) -> Result<Frame> {
-        let values = self.values.iter().map(|value| match value {
-            ColumnarValue::Scalar(_) => Ok(value.clone()),
-            ColumnarValue::Array(values) => only(&values.slice(row, 1)),
-        });
-        Ok(Frame { at: self.at, rows: vec![self.rows[row]], values: values.collect::<Result<_>>()? })
+    /// The frame of `count` of its rows, from the position `start` on.
+    pub(super) fn slice(&self, start: usize, count: usize) -> Result<Frame> {
+        self.with_rows(self.rows[start..start + count].to_vec(), |values| Ok(values.slice(start, count)))
+    }
+
+    /// `pick` gives the values of these rows.
+    fn with_rows(&self, rows: Vec<u32>, pick: impl Fn(&ArrayRef) -> Result<ArrayRef>) -> Result<Frame> {
+        let mut slots = Vec::with_capacity(self.slots.len());
+        for slot in &self.slots {
+            slots.push(match slot.of_each_row() {
+                Some(values) => Slot::from(Frame::held(pick(values)?)?),
+                None => slot.clone(),
+            });
+        }
+        Ok(Frame { at: self.at, rows, slots })
     }
 
     /// Joins frames that are at the same step. The rows are in the order of their batch again, so sequences number them in that.
@@ -223,22 +232,25 @@ impl Frame {
         let places = frames.iter().enumerate().flat_map(|(at, frame)| (0..frame.rows.len()).map(move |row| (at, row)));
         let mut places = places.collect::<Vec<_>>();
         places.sort_by_key(|(at, row)| frames[*at].rows[*row]);
-        let merged = |(slot, ty): (usize, &PgType)| {
-            if let ColumnarValue::Scalar(first) = &frames[0].values[slot]
-                && frames.iter().all(|frame| matches!(&frame.values[slot], ColumnarValue::Scalar(own) if own == first))
+        let merged = |(slot, ty): (usize, &PgType)| -> Result<Slot> {
+            if let ColumnarValue::Scalar(first) = frames[0].slots[slot].whole()?
+                && frames
+                    .iter()
+                    .all(|frame| matches!(frame.slots[slot].whole(), Ok(ColumnarValue::Scalar(own)) if own == first))
             {
-                return Ok(ColumnarValue::Scalar(first.clone()));
+                return Ok(frames[0].slots[slot].clone());
             }
             let parts = frames.iter().map(|frame| frame.array(slot, ty)).collect::<Result<Vec<_>>>()?;
             let parts = parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>();
-            interleave(&parts, &places).map(ColumnarValue::Array).map_err(|error| from_datafusion(error.into()))
+            let values = interleave(&parts, &places).map_err(|error| from_datafusion(error.into()))?;
+            Ok(ColumnarValue::Array(values).into())
         };
-        let values = types.iter().enumerate().map(merged).collect::<Result<_>>()?;
-        Ok(Frame { at: frames[0].at, rows: places.iter().map(|(at, row)| frames[*at].rows[*row]).collect(), values })
+        let slots = types.iter().enumerate().map(merged).collect::<Result<_>>()?;
+        Ok(Frame { at: frames[0].at, rows: places.iter().map(|(at, row)| frames[*at].rows[*row]).collect(), slots })
     }
 
     pub(super) fn array(&self, slot: usize, ty: &PgType) -> Result<ArrayRef> {
-        held_as(&self.values[slot].to_array(self.rows.len()).map_err(from_datafusion)?, ty)
+        held_as(&self.slots[slot].whole()?.to_array(self.rows.len()).map_err(from_datafusion)?, ty)
     }
 
     /// `values` has one for each row, or one for all.

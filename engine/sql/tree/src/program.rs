@@ -54,6 +54,18 @@ pub enum Step {
         message: String,
         hint: Option<String>,
     },
+    /// Begins a block that has EXCEPTION and needs no savepoint. It guards the steps up to its first handler.
+    Guard(Box<Guard>),
+    /// RAISE without parameters, in a handler of the [`Step::Guard`] at the step `guard`.
+    RaiseAgain {
+        guard: usize,
+    },
+    /// Puts an item of GET STACKED DIAGNOSTICS into a slot, in such a handler.
+    Diagnose {
+        guard: usize,
+        item: String,
+        slot: usize,
+    },
     /// Something that only a session can do, by the number that the compiler gave it.
     Session(usize),
     End,
@@ -80,6 +92,16 @@ pub struct Range {
     pub reverse: bool,
 }
 
+/// The EXCEPTION clause of a block.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Guard {
+    /// Names of conditions, and the step at which their handler begins.
+    pub handlers: Vec<(Vec<String>, usize)>,
+    /// The slots of SQLSTATE and SQLERRM.
+    pub code: usize,
+    pub message: usize,
+}
+
 /// A message of RAISE. Its numbers are slots that hold texts.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Raise {
@@ -95,6 +117,13 @@ pub struct Raise {
     pub table: Option<usize>,
     pub column: Option<usize>,
     pub constraint: Option<usize>,
+}
+
+impl Program {
+    /// Whether one of its blocks has EXCEPTION.
+    pub fn has_handlers(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Guard(_)))
+    }
 }
 
 impl Step {

@@ -2,10 +2,14 @@
 
 use crate::plpgsql::site::{Operand, Site};
 use binder::{Conflict, Domains, Variable, Variables};
+use std::collections::HashMap;
+use std::ops::Range;
 use syntax::ast::{ExprKind, FetchDirection};
 use tree::RelationName;
-use tree::program::{Raise, Step};
+use tree::program::{Guard, Raise, Step};
 use types::{Collation, DomainRef, PgType};
+
+const NAME_BYTES_MAX: usize = 63;
 
 #[derive(Default)]
 pub struct Body {
@@ -155,15 +159,6 @@ pub struct Opening {
     pub sql: Sql,
 }
 
-#[derive(Default)]
-pub struct Guard {
-    /// Names of conditions, and the step at which their handler begins.
-    pub handlers: Vec<(Vec<String>, usize)>,
-    /// The slots of SQLSTATE and SQLERRM.
-    pub code: usize,
-    pub message: usize,
-}
-
 pub enum Sql {
     /// It is parsed when it is first reached. The written statements of a body are numbered from zero.
     /// A query stops after `rows_max` rows.
@@ -173,6 +168,60 @@ pub enum Sql {
 }
 
 impl Body {
+    /// Its steps for a run that changes nothing but slots, so that EXCEPTION needs no session. Each keeps its position.
+    pub fn steps_without_savepoints(&self) -> Vec<Step> {
+        let (mut steps, mut guards) = (self.steps.clone(), HashMap::new());
+        for (at, step) in steps.iter_mut().enumerate() {
+            let Step::Session(number) = *step else { continue };
+            *step = match &self.operations[number] {
+                Operation::Guard(guard) => {
+                    guards.insert(number, at);
+                    Step::Guard(Box::new(guard.clone()))
+                }
+                Operation::Release => Step::Jump(at + 1),
+                Operation::RaiseAgain { guard } => Step::RaiseAgain { guard: guards[guard] },
+                Operation::Diagnose { guard, item, slot } => {
+                    Step::Diagnose { guard: guards[guard], item: item.clone(), slot: *slot }
+                }
+                _ => continue,
+            };
+        }
+        steps
+    }
+
+    /// Whether one of these steps has an operation whose effects a savepoint would have to roll back.
+    pub fn has_sql(&self, steps: Range<usize>) -> bool {
+        self.steps[steps].iter().any(|step| {
+            matches!(step, Step::Session(number) if !matches!(
+                self.operations[*number],
+                Operation::BeginLoop(Over::Elements { .. })
+                    | Operation::Next { .. }
+                    | Operation::EndLoop
+                    | Operation::ReturnNext(_)
+                    | Operation::Notice { .. }
+                    | Operation::Guard(_)
+                    | Operation::Release
+                    | Operation::RaiseAgain { .. }
+                    | Operation::Diagnose { .. }
+            ))
+        })
+    }
+
+    /// False only if the statement with this text surely does not read the variable.
+    pub fn may_name(&self, text: &str, visible: Visible, slot: usize) -> bool {
+        let is_of_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        let is_written = |name: &str| {
+            let begins = |word: &str| word.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
+            // A long identifier is cut.
+            let is_name = |word: &str| begins(word) && (word.len() == name.len() || name.len() >= NAME_BYTES_MAX);
+            !name.chars().all(is_of_word) || text.split(|c| !is_of_word(c)).any(is_name)
+        };
+        let mut names = self.visible(visible).filter(|own| *own == slot || self.slots[*own].alias_of == Some(slot));
+        (slot < self.numbered_count && text.contains('$'))
+            || text.contains("&\"")
+            || names.any(|own| is_written(&self.slots[own].name))
+    }
+
     /// The innermost comes first.
     pub fn visible(&self, visible: Visible) -> impl Iterator<Item = usize> {
         std::iter::successors(visible, |slot| self.slots[*slot].outer)

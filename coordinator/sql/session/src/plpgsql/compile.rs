@@ -1,6 +1,6 @@
 //! Compiles the statements of a block to steps. It resolves the names of targets, and needs no catalog.
 
-use crate::plpgsql::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
+use crate::plpgsql::body::{Body, Opening, Operation, Output, Slot, Sql};
 use crate::plpgsql::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
 use crate::plpgsql::site::{Operand, Wanted};
 use binder::{Conflict, Domains};
@@ -11,7 +11,7 @@ use syntax::plpgsql::{
     Block, DeclKind, DeclStmt, Expression, Preferred, Query, Stmt, StmtKind, VariableType, parse_block,
 };
 use tree::Expr;
-use tree::program::{Raise, Step, Target};
+use tree::program::{Guard, Raise, Step, Target};
 use types::PgType;
 
 pub fn anonymous(block: &Block) -> Body {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use types::PgType;
 
 /// No assignment makes an array longer.
-const ELEMENTS_MAX: i64 = 1 << 20;
+pub const ELEMENTS_MAX: i64 = 1 << 20;
 /// Of all that `array_fill` makes for one batch.
 const FILLED_BYTES_MAX: usize = 256 << 20;
 

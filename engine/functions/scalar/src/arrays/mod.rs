@@ -9,6 +9,8 @@ pub mod quantified;
 pub mod subscripts;
 pub mod variadic;
 
+pub use edit::ELEMENTS_MAX;
+
 use crate::scalar::Function;
 
 pub(crate) fn functions() -> Vec<Function> {

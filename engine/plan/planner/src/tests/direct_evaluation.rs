@@ -63,6 +63,11 @@ fn direct_evaluation_gives_what_the_evaluator_gives() {
         "a > 0 OR NOT b > 0",
         "(a > b) IS NOT TRUE",
         "a IS NULL",
+        "coalesce(a, b)",
+        "abs(a)",
+        "greatest(a, b)",
+        "least(a, b)",
+        "CASE WHEN a > b THEN a - b END",
     ];
     let around = Surroundings::alone(&Settings::default());
     let shown = |value: ColumnarValue| format!("{value:?}");
@@ -70,7 +75,7 @@ fn direct_evaluation_gives_what_the_evaluator_gives() {
         let own: &[&str] = match ty {
             PgType::Float8 => &["a / b", "b <> 0 AND a / b > 1"],
             PgType::Numeric(_) => &["a::int4"],
-            _ => &["a / b", "b <> 0 AND a / b > 1", "a % b", "(a - 1)::int2"],
+            _ => &["a / b", "b <> 0 AND a / b > 1", "a % b", "(a - 1)::int2", "a::int8::text || '-' || b::int8"],
         };
         for sql in common.iter().chain(own) {
             let expression = Arc::new(Expression::new(&bound(sql, &ty), &around).unwrap());

@@ -1,13 +1,64 @@
 //! EXCEPTION: it catches errors by the names of their conditions, and rolls back what its block has done.
+//!
+//! A block without SQL gets its savepoint only when one of its expressions needs the session.
 
 use super::run::Run;
 use crate::commands::savepoint;
-use crate::plpgsql::body::{Guard, Operation};
+use crate::plpgsql::body::Operation;
 use crate::state::{Cursors, Nesting, TransactionState};
-use proto::{Error, Result, SqlState};
+use lowering::routine::handler;
+use proto::{Error, Result, Shortcut};
 use registry::failover::{explained, is_lease_lost};
+use tree::program::Guard;
+
+/// In the place of the savepoint of a block that has changed nothing but variables so far.
+const NO_SAVEPOINT: usize = usize::MAX;
 
 impl Run<'_> {
+    /// Begins the block of this operation, whose first step comes next.
+    ///
+    /// # Errors
+    /// Of rows that were written before the block, which its handlers must not see.
+    pub async fn begin_guard(&mut self, txn: &mut TransactionState, number: usize, guard: &Guard) -> Result<()> {
+        let end = guard.handlers.first().map_or(self.body.steps.len(), |(_, first)| *first);
+        let has_sql = self.body.has_sql(self.frame.at..end);
+        let place = if has_sql || !txn.variables.shortcuts().allows(Shortcut::RoutineCache) {
+            savepoint::open_unnamed(txn).await?
+        } else {
+            if let Some(transaction) = &txn.open {
+                transaction.lock().await.flush().await?;
+            }
+            NO_SAVEPOINT
+        };
+        self.guards.push((number, place, self.loops.len()));
+        Ok(())
+    }
+
+    /// Ends the innermost block, and keeps what it did.
+    ///
+    /// # Errors
+    /// Of its rows. The guard stays until they have reached the nodes, so it catches these.
+    pub async fn end_guard(&mut self, txn: &mut TransactionState) -> Result<()> {
+        if let Some((_, place, _)) = self.guards.last().copied().filter(|(_, place, _)| *place != NO_SAVEPOINT) {
+            savepoint::flush_and_release(txn, place).await?;
+        }
+        self.guards.pop();
+        Ok(())
+    }
+
+    /// Gives each open block its savepoint.
+    ///
+    /// # Errors
+    /// If the transaction has too many, or has lost a node.
+    pub async fn open_savepoints(&mut self, txn: &mut TransactionState) -> Result<()> {
+        for (_, place, _) in &mut self.guards {
+            if *place == NO_SAVEPOINT {
+                *place = Box::pin(savepoint::open_unnamed(txn)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Continues at the innermost handler for the error.
     ///
     /// # Errors
@@ -19,7 +70,6 @@ impl Run<'_> {
         nesting: &mut Nesting,
         mut error: Error,
     ) -> Result<()> {
-        self.sites.forget_session();
         // No handler can go on in a transaction that has lost its lease.
         error = explained(&txn.cluster, error).await;
         if is_lease_lost(&error) {
@@ -29,12 +79,15 @@ impl Run<'_> {
         while let Some((number, place, loops_count)) = self.guards.pop() {
             self.end_loops(cursors, nesting, loops_count);
             let Operation::Guard(guard) = &body.operations[number] else { break };
-            let handler = match handler(guard, &error) {
-                Ok(Some(at)) => savepoint::go_back(txn, cursors, place).await.map(|()| Some(at)),
-                other => other,
-            };
-            txn.block.release(place);
-            match handler {
+            let mut found = handler(guard, &error);
+            if place != NO_SAVEPOINT {
+                self.sites.forget_session();
+                if let Ok(Some(at)) = found {
+                    found = savepoint::go_back(txn, cursors, place).await.map(|()| Some(at));
+                }
+                txn.block.release(place);
+            }
+            match found {
                 Ok(Some(at)) => {
                     self.frame.at = at;
                     self.frame.set(guard.code, error.code.as_str().into());
@@ -48,51 +101,4 @@ impl Run<'_> {
         }
         Err(error)
     }
-}
-
-/// The first step of the first handler that names the error.
-fn handler(guard: &Guard, error: &Error) -> Result<Option<usize>> {
-    for (names, at) in &guard.handlers {
-        for name in names {
-            if catches(name, error)? {
-                return Ok(Some(*at));
-            }
-        }
-    }
-    Ok(None)
-}
-
-/// OTHERS lets the server's own limitations through: its fallback would be an answer that PostgreSQL does not give.
-fn catches(name: &str, error: &Error) -> Result<bool> {
-    let code = error.code.as_str();
-    if name == "others" {
-        return Ok(
-            ![SqlState::QUERY_CANCELED, SqlState::ASSERT_FAILURE].contains(&error.code) && !error.is_own_limitation()
-        );
-    }
-    let unknown = || Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized exception condition \"{name}\""));
-    let caught = SqlState::from_condition(name).ok_or_else(unknown)?;
-    // A code that ends in 000 stands for its whole class.
-    Ok(code.starts_with(caught.as_str().strip_suffix("000").unwrap_or(caught.as_str())))
-}
-
-/// What GET STACKED DIAGNOSTICS says of an error.
-pub fn diagnostic(error: &Error, item: &str) -> Result<String> {
-    let place = error.place.as_deref();
-    let text = match item {
-        "returned_sqlstate" => Some(error.code.as_str()),
-        "message_text" => Some(error.message.as_str()),
-        "pg_exception_detail" => error.detail.as_deref(),
-        "pg_exception_hint" => error.hint.as_deref(),
-        "pg_exception_context" => error.context.as_deref(),
-        "constraint_name" => error.violates(),
-        "schema_name" => place.map(|place| place.schema.as_str()),
-        "table_name" => place.map(|place| place.table.as_str()),
-        "column_name" => place.and_then(|place| place.column.as_deref()),
-        _ => {
-            return Err(Error::unsupported(format!("\"{item}\" in GET STACKED DIAGNOSTICS"))
-                .hint("Read RETURNED_SQLSTATE, MESSAGE_TEXT or PG_EXCEPTION_DETAIL instead."));
-        }
-    };
-    Ok(text.unwrap_or_default().to_owned())
 }

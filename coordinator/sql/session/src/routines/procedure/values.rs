@@ -15,29 +15,55 @@ use futures::StreamExt;
 use lowering::routine::{Computation, Expression, held_as, null};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use tree::program::Step;
 use types::PgType;
 use write::{LocalRelations, QueryPlan};
 
 impl Run<'_> {
+    /// Changes the target of the step in place, if that needs no session. The step then takes no value.
+    pub fn edit_directly(&mut self, step: &Step, site: usize) -> bool {
+        let used = self.sites.used[site].as_ref().filter(|used| used.generation == self.sites.generation);
+        let computation = used.and_then(|used| used.computation.as_ref());
+        computation.is_some_and(|computation| computation.expression().edit_directly(step, &mut self.frame))
+    }
+
+    /// The value for a step, or `None` if the step's target was changed in place.
+    ///
+    /// # Errors
+    /// As [`Run::value`].
+    pub async fn value_for(
+        &mut self,
+        session: &mut Session,
+        step: &Step,
+        site: usize,
+    ) -> Result<Option<ColumnarValue>> {
+        let bound = self.bound(session, site).await?;
+        if self.edit_directly(step, site) {
+            return Ok(None);
+        }
+        if let Some(value) = self.sites.direct_value(site, &self.frame) {
+            return Ok(Some(value));
+        }
+        if !matches!(bound.form, Form::Expression(_, false)) {
+            return self.value(session, site).await.map(Some);
+        }
+        if self.sites.scope.is_none() {
+            self.sites.scope = Some(Scope::of(session).await?);
+        }
+        let computation = self.sites.used[site].as_mut().and_then(|used| used.computation.as_mut());
+        let (computation, scope) = computation.zip(self.sites.scope.as_ref()).expect("both were just made");
+        computation.value_for(step, &mut self.frame, &scope.around)
+    }
+
+    /// The value as the session computes it, which may have effects.
+    ///
     /// # Errors
     /// Of binding the expression and of computing it.
     pub async fn value(&mut self, session: &mut Session, site: usize) -> Result<ColumnarValue> {
         let bound = self.bound(session, site).await?;
-        if let Some(value) = self.sites.direct_value(site, &self.frame) {
-            return Ok(value);
-        }
+        self.open_savepoints(&mut session.txn).await?;
         let value = match &bound.form {
-            Form::Expression(_, false) => {
-                if self.sites.scope.is_none() {
-                    self.sites.scope = Some(Scope::of(session).await?);
-                }
-                let computation = self.sites.used[site].as_mut().and_then(|used| used.computation.as_mut());
-                let (computation, scope) = computation.zip(self.sites.scope.as_ref()).expect("both were just made");
-                return computation.value(&self.frame, &scope.around);
-            }
-            Form::Expression(expression, true) => {
-                Scope::of(session).await?.served(session, expression, &self.frame).await
-            }
+            Form::Expression(expression, _) => Scope::of(session).await?.served(session, expression, &self.frame).await,
             Form::Query(plan, variables) => {
                 let values = self.parameters(variables, self.body.sites[site].visible)?;
                 only_value(session, plan, &values, &bound.ty.base).await.map(ColumnarValue::Scalar)
@@ -63,7 +89,11 @@ impl Run<'_> {
         });
         let bound = match known {
             Some(bound) => bound,
-            None => Arc::new(Box::pin(bind(session, self.body, site, &self.types, epoch)).await?),
+            None => {
+                // Binding may lock tables.
+                self.open_savepoints(&mut session.txn).await?;
+                Arc::new(Box::pin(bind(session, self.body, site, &self.types, epoch)).await?)
+            }
         };
         *self.body.bound[site].lock() = Some(Arc::clone(&bound));
         let same = self.sites.used[site].take().filter(|used| Arc::ptr_eq(&used.bound, &bound));
@@ -80,9 +110,27 @@ impl Run<'_> {
     /// # Errors
     /// None for values of their slots' types.
     pub fn parameters(&self, variables: &Variables, visible: Option<usize>) -> Result<Vec<ScalarValue>> {
+        self.passed(variables, visible, |_| true)
+    }
+
+    /// As [`Run::parameters`], for the statement with this text. It gets NULL for a large value that it does not read.
+    ///
+    /// # Errors
+    /// None for values of their slots' types.
+    pub fn parameters_of(&self, text: &str, variables: &Variables, visible: Option<usize>) -> Result<Vec<ScalarValue>> {
+        self.passed(variables, visible, |slot| !self.frame.is_bulky(slot) || self.body.may_name(text, visible, slot))
+    }
+
+    fn passed(
+        &self,
+        variables: &Variables,
+        visible: Option<usize>,
+        is_passed: impl Fn(usize) -> bool,
+    ) -> Result<Vec<ScalarValue>> {
         let mut values = vec![ScalarValue::Boolean(None); variables.all.len()];
         for slot in self.body.visible(visible) {
-            values[slot] = self.parameter(slot, &variables.all[slot].ty)?;
+            let ty = &variables.all[slot].ty;
+            values[slot] = if is_passed(slot) { self.parameter(slot, ty)? } else { null(ty) };
         }
         Ok(values)
     }
