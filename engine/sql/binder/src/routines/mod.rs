@@ -14,6 +14,7 @@ mod operators;
 mod result_domain;
 mod substitute;
 mod support;
+mod template;
 
 use crate::{Binder, BoundQuery, Domains, Environment, Meaning, Variable, Variables};
 use proto::Result;

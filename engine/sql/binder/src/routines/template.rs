@@ -1,0 +1,206 @@
+//! Loads a routine for the inliner: binds its body, inlines the calls in it, and decides in which form it can be used.
+
+use super::calls::named;
+use super::flatten::flattened;
+use super::inline::{BODY_PARTS_MAX, DEPTH_MAX, Inliner, Queries};
+use super::substitute::Facts;
+use super::{Routine, RoutineBody, bind_body};
+use crate::coerce::with_dimensions;
+use crate::collation::passed;
+use proto::{Error, Result};
+use std::rc::Rc;
+use std::sync::Arc;
+use tree::{Call, Expr, ExprKind, Program, Query, Rows, StoredRelation, Volatility};
+
+/// A routine with its body, in which all calls are inlined already.
+pub(super) struct Template {
+    pub routine: Arc<Routine>,
+    pub form: Form,
+    parts_count: usize,
+}
+
+pub(super) enum Form {
+    Query(Box<Query>),
+    Program(Arc<Program>),
+    Session,
+}
+
+impl Inliner<'_> {
+    /// Also brings the call up to date. `None` for a built-in function.
+    pub(super) fn template(&mut self, call: &mut Call) -> Result<Option<Rc<Template>>> {
+        let Some(oid) = call.function.routine().map(|routine| routine.oid) else { return Ok(None) };
+        passed::name_marked(&mut call.args);
+        let is_for = |known: &&Rc<Template>| {
+            known.routine.oid == oid
+                && known.routine.collation == passed::named_after(known.routine.parameters.len(), &call.args)
+                && has_types(&known.routine, &call.args)
+                && has_dimensions(&known.routine, &call.args)
+        };
+        let template = match self.known.iter().find(is_for) {
+            Some(known) => Rc::clone(known),
+            None => self.load(oid, &call.args)?,
+        };
+        for (parameter, arg) in template.routine.parameters.iter().zip(&call.args) {
+            tree::row_types::check_fit(&arg.ty, &parameter.ty)?;
+        }
+        call.function = named(&template.routine, None);
+        Ok(Some(template))
+    }
+
+    fn load(&mut self, oid: u32, args: &[Expr]) -> Result<Rc<Template>> {
+        self.environment.catalog.check_interrupt()?;
+        let mut routine = self.environment.catalog.routine(oid)?.called_with(args)?;
+        if let Some(collation) = passed::named_after(routine.parameters.len(), args) {
+            Arc::make_mut(&mut routine).collation = Some(collation);
+        }
+        // Dimensions are part of a type here, so a body is bound for those of its arguments.
+        let is_as_declared = has_dimensions(&routine, args);
+        if !is_as_declared {
+            for (own, arg) in Arc::make_mut(&mut routine).parameters.iter_mut().zip(args) {
+                own.ty = with_dimensions(&own.ty, arg.ty.innermost().1);
+            }
+        }
+        if is_as_declared && (self.keeps_calls || self.open.contains(&oid) || self.open.len() >= DEPTH_MAX) {
+            return Ok(Rc::new(Template { routine, form: Form::Session, parts_count: 0 }));
+        }
+        let refusal =
+            Error::unsupported(format!("an array with other dimensions than function {} declares", routine.name))
+                .hint("Declare the argument with one [] for each dimension, or as anyarray.");
+        if self.open.contains(&oid) || self.open.len() >= DEPTH_MAX {
+            return Err(refusal);
+        }
+        self.open.push(oid);
+        let loaded = self.body(&routine);
+        self.open.pop();
+        let (form, parts_count) = loaded?;
+        let form = if parts_count > BODY_PARTS_MAX { Form::Session } else { form };
+        if !is_as_declared && !matches!(form, Form::Query(_)) {
+            return Err(refusal);
+        }
+        let template = Rc::new(Template { routine, form, parts_count });
+        self.known.push(Rc::clone(&template));
+        Ok(template)
+    }
+
+    fn body(&mut self, routine: &Routine) -> Result<(Form, usize)> {
+        match self.environment.catalog.routine_body(routine, self.environment)? {
+            RoutineBody::Query(written) => {
+                let context = format!("SQL function \"{}\" during inlining", routine.name);
+                let bound = bind_body(routine, &written, self.environment);
+                let bound = bound.map_err(|error| error.without_location().context(context))?;
+                self.reads_clock |= bound.reads_clock;
+                let query = self.ids.renumbered(&bound.query);
+                self.query_form(routine, query)
+            }
+            // A view may lock rows, and flattening leaves out a query whose result is not used.
+            RoutineBody::Program(program)
+                if routine.volatility == Volatility::Volatile
+                    && program.expressions.iter().any(|expr| self.reads_view(expr)) =>
+            {
+                Ok((Form::Session, 0))
+            }
+            RoutineBody::Program(program) if program.expressions.iter().any(|expr| Facts::of(expr).has_query) => {
+                let Some(value) = flattened(&program, routine.parameters.len(), &mut self.ids) else {
+                    return Ok((Form::Session, 0));
+                };
+                let query = self.ids.select(vec![value], None, None);
+                self.query_form(routine, query)
+            }
+            RoutineBody::Program(program) => {
+                let (mut program, mut parts_count, mut needs_host) = (Arc::unwrap_or_clone(program), 0, false);
+                for expr in &mut program.expressions {
+                    self.expression(expr)?;
+                    let facts = Facts::of(expr);
+                    needs_host |= facts.calls_host || facts.has_query;
+                    parts_count += self.parts_count(expr);
+                }
+                Ok((if needs_host { Form::Session } else { Form::Program(Arc::new(program)) }, parts_count))
+            }
+            RoutineBody::Statements => Ok((Form::Session, 0)),
+        }
+    }
+
+    fn reads_view(&self, expr: &Expr) -> bool {
+        let mut found = false;
+        expr.visit_queries(&mut |query| {
+            for source in query.sources() {
+                let Rows::Relation(name) = &source.rows else { continue };
+                found |= matches!(self.environment.catalog.writable(name), Ok(Some(crate::Writable::View(_))));
+            }
+        });
+        found
+    }
+
+    fn query_form(&mut self, routine: &Routine, mut query: Query) -> Result<(Form, usize)> {
+        self.query(&mut query)?;
+        self.check_unread(routine, &query)?;
+        // Only the session finds out whether PromQL reads the table that is written.
+        if routine.volatility == Volatility::Volatile && evaluates_promql(&query) {
+            return Ok((Form::Session, 0));
+        }
+        let parts_count = query.expressions().into_iter().map(|expr| self.parts_count(expr)).sum();
+        Ok((Form::Query(Box::new(query)), parts_count))
+    }
+
+    /// A program counts at each of its calls, because it is compiled for each.
+    fn parts_count(&self, expr: &Expr) -> usize {
+        let mut count = 0;
+        expr.visit(&mut |part| {
+            count += 1;
+            if let ExprKind::Call(call) = &part.kind
+                && let Some(routine) = call.function.routine().filter(|routine| routine.program.is_some())
+            {
+                count +=
+                    self.known.iter().find(|known| known.routine.oid == routine.oid).map_or(0, |it| it.parts_count);
+            }
+        });
+        count
+    }
+
+    /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.
+    fn check_unread(&self, routine: &Routine, body: &Query) -> Result<()> {
+        if routine.volatility != Volatility::Volatile {
+            return Ok(());
+        }
+        let (catalog, mut is_read) = (self.environment.catalog, false);
+        body.visit_queries(&mut |query| {
+            for source in query.sources() {
+                if let Rows::Relation(name) = &source.rows
+                    && let Some(StoredRelation::Id { id, .. }) = catalog.stored_relation(name)
+                {
+                    // Otherwise the session runs the body, as a query of its own.
+                    if self.queries != Queries::NotVolatile {
+                        catalog.note_volatile_read(id);
+                    }
+                    is_read |= self.written == Some(id);
+                }
+            }
+        });
+        if !is_read {
+            return Ok(());
+        }
+        let call = format!("a call of the VOLATILE function {}, which reads the table that is written", routine.name);
+        Err(Error::unsupported(call)
+            .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
+    }
+}
+
+fn evaluates_promql(body: &Query) -> bool {
+    let mut found = false;
+    body.visit_queries(&mut |query| {
+        for source in query.sources() {
+            let Rows::Functions { calls, .. } = &source.rows else { continue };
+            found |= calls.iter().any(tree::SetCall::evaluates_promql);
+        }
+    });
+    found
+}
+
+/// A polymorphic routine has a template for each combination of types.
+fn has_types(routine: &Routine, args: &[Expr]) -> bool {
+    args.iter().zip(&routine.parameters).all(|(arg, own)| arg.ty.without_modifiers() == own.ty)
+}
+
+fn has_dimensions(routine: &Routine, args: &[Expr]) -> bool {
+    args.iter().zip(&routine.parameters).all(|(arg, own)| arg.ty.innermost().1 == own.ty.innermost().1)
+}
