@@ -2,6 +2,7 @@
 
 mod access;
 mod clients;
+mod definers;
 mod files;
 mod foreign_objects;
 mod front_ends;

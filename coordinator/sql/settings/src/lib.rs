@@ -347,9 +347,14 @@ impl Variables {
 
     /// `search_path` as names, `$user` replaced.
     pub fn search_path(&self, user: &str) -> Vec<String> {
-        let names = names(self.raw("search_path")).into_iter().filter(|name| !name.is_empty());
-        names.map(|name| if name == "$user" { user.to_owned() } else { name }).collect()
+        schemas_of(self.raw("search_path"), user)
     }
+}
+
+/// As [`Variables::search_path`], for any value of the setting.
+pub fn schemas_of(search_path: &str, user: &str) -> Vec<String> {
+    let names = names(search_path).into_iter().filter(|name| !name.is_empty());
+    names.map(|name| if name == "$user" { user.to_owned() } else { name }).collect()
 }
 
 /// Names between commas, lower case unless quoted.

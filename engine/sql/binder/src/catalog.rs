@@ -3,7 +3,7 @@
 use crate::{Domains, Environment, Routine, RoutineBody};
 use proto::{Error, Result};
 use std::sync::Arc;
-use tree::{Column, ColumnRef, DomainRef, Expr, FromEntry, Query, RelationName};
+use tree::{BodyRole, Column, ColumnRef, DomainRef, Expr, FromEntry, Query, RelationName};
 use types::{Collation, PgType};
 
 /// One snapshot of the catalog, as one session sees it.
@@ -174,6 +174,23 @@ pub trait Catalog {
     /// Those of reading the body.
     fn routine_body(&self, _: &Routine, _environment: &Environment) -> Result<RoutineBody> {
         Ok(RoutineBody::Statements)
+    }
+
+    /// Calls `bind` with the catalog as the body of the routine sees it: with its role and its search path. The only relations there
+    /// are [`Catalog::open_table`]s. Returns false if there is no such catalog, or if it was asked something that it cannot answer.
+    /// What `bind` has made is void then.
+    fn inside(&self, _routine: u32, _bind: &mut dyn FnMut(&dyn Catalog, BodyRole)) -> bool {
+        false
+    }
+
+    /// The table that a name means, if the current role may read all its rows and columns. The question does not count as a read.
+    fn open_table(&self, _: &RelationName) -> Option<proto::TableId> {
+        None
+    }
+
+    /// Whether the query that is being planned defines a continuous aggregate.
+    fn defines_aggregate(&self) -> bool {
+        false
     }
 
     /// A volatile function whose body has become part of the statement reads this table or view.

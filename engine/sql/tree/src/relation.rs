@@ -42,6 +42,17 @@ pub enum Reader {
     System,
 }
 
+/// The role with which the body of a routine runs, as it relates to the role that calls the routine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BodyRole {
+    /// The caller's own.
+    Same,
+    /// Another one, but the caller is a superuser.
+    Lesser,
+    /// Another one, which may read what the caller may not.
+    Foreign,
+}
+
 /// A relation and some of its columns, in a form that stays valid when either is renamed or other columns come and go.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum StoredRelation {

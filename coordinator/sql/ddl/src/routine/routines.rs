@@ -113,7 +113,8 @@ pub fn declared(def: &FunctionDef) -> Routine {
         is_instance: false,
         collation: def.collation,
         precedes_builtins: false,
-        source: (!def.has_environment()).then(|| def.body.clone()),
+        has_environment: def.has_environment(),
+        source: def.body.clone(),
         stored: def.stored.clone(),
         derived: def.derived.clone(),
     }

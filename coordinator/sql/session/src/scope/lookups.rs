@@ -7,7 +7,7 @@ use ddl::routines;
 use pgcatalog::SystemCatalog;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
-use tree::{RelationName, StoredRelation};
+use tree::{BodyRole, RelationName, StoredRelation};
 use types::{Collation, PgType, UserType};
 
 /// `last_value`, `log_cnt` and `is_called`.
@@ -36,12 +36,12 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
-        let role = self.host.system.current_user();
+        let role = self.role();
         catalog::search_path::find_type(&self.catalog, (&role, &self.database), &self.search_path, schema, name)
     }
 
     fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
-        let role = self.host.system.current_user();
+        let role = self.role();
         let path = catalog::search_path::path_for_type(&self.catalog, (&role, &self.database), &self.search_path, name);
         // An enum of the same name hides the domains of later schemas.
         let found = catalog::search_path::in_schemas(&path, schema, |schema| {
@@ -85,14 +85,7 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
-        routines::named(
-            &self.catalog,
-            &self.database,
-            &self.search_path,
-            &self.host.system.current_user(),
-            schema,
-            name,
-        )
+        routines::named(&self.catalog, &self.database, &self.search_path, &self.role(), schema, name)
     }
 
     fn notice(&self, message: &str) {
@@ -110,14 +103,7 @@ impl binder::Catalog for StatementRelations {
 
     fn operators(&self, schema: Option<&str>, symbol: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
         let path = catalog::temporary::functions_path(&self.search_path, schema);
-        routines::of_class(
-            &self.catalog,
-            "pg_operator",
-            &self.database,
-            &path,
-            &self.host.system.current_user(),
-            symbol,
-        )
+        routines::of_class(&self.catalog, "pg_operator", &self.database, &path, &self.role(), symbol)
     }
 
     fn casts(&self) -> Vec<Arc<binder::Routine>> {
@@ -127,31 +113,31 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn would_escalate(&self, routine: u32) -> bool {
-        let role = self.host.system.current_user();
+        let role = self.role();
         self.catalog.function(routine).is_some_and(|def| self.catalog.would_escalate(&role, &def.owner))
     }
 
     fn trusts_owner(&self, routine: u32) -> bool {
-        let role = self.host.system.current_user();
+        let role = self.role();
         self.catalog.function(routine).is_some_and(|def| self.catalog.trusts(&role, &def.owner))
     }
 
     fn check_trusted(&self, name: &RelationName) -> Result<()> {
-        let role = self.host.system.current_user();
+        let role = self.role();
         self.find(name).map_or(Ok(()), |found| self.catalog.check_trusted_source(&role, found))
     }
 
     fn check_readable_source(&self, name: &RelationName) -> Result<()> {
-        let role = self.host.system.current_user();
+        let role = self.role();
         self.find(name).map_or(Ok(()), |found| self.catalog.check_readable_source(&role, found))
     }
 
     fn measurements_call_session(&self) -> bool {
-        self.catalog.measurements_call_session(&self.host.system.current_user(), &self.database)
+        self.catalog.measurements_call_session(&self.role(), &self.database)
     }
 
     fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
-        let def = routines::executable(&self.catalog, &self.host.system.current_user(), oid)?;
+        let def = routines::executable(&self.catalog, &self.role(), oid)?;
         Ok(Arc::new(routines::declared(&def)))
     }
 
@@ -160,12 +146,23 @@ impl binder::Catalog for StatementRelations {
         routine: &binder::Routine,
         environment: &binder::Environment,
     ) -> Result<binder::RoutineBody> {
-        let body = routine_body(&self.catalog, routine, environment)?;
+        let is_inside = self.inside.as_ref().is_some_and(|inside| inside.routine == routine.oid);
+        let body = routine_body(&self.catalog, routine, is_inside, environment)?;
         let checks_bodies = self.host.system.setting("check_function_bodies").is_none_or(|value| value == "on");
         if !checks_bodies && awaits_objects(routine, &body, environment) {
             return Ok(binder::RoutineBody::Statements);
         }
         Ok(body)
+    }
+
+    fn inside(&self, routine: u32, bind: &mut dyn FnMut(&dyn binder::Catalog, BodyRole)) -> bool {
+        let Some((relations, role)) = self.entered(routine) else { return false };
+        bind(&relations, role);
+        true
+    }
+
+    fn open_table(&self, name: &RelationName) -> Option<proto::TableId> {
+        self.find_open(name)
     }
 
     fn has_own_rows(&self, name: &RelationName) -> bool {

@@ -28,6 +28,7 @@ use types::{PgType, TimeContext};
 const DAY_US: i64 = 86_400_000_000;
 
 /// The statement from which the past is read.
+#[derive(Clone)]
 pub struct Present {
     pub cluster: Arc<Cluster>,
     /// Plans outlive their statement, and must not hold its snapshot.

@@ -1,9 +1,10 @@
 //! Binds a body that needs no session as a whole, so that the engine can run it over batches.
 
+use super::first_row::first_row;
 use crate::plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
 use crate::plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
 use crate::plpgsql::{compile, failure};
-use binder::{Environment, RoutineBody, Visibility, bind_body, bind_query, bind_type};
+use binder::{Domains, Environment, RoutineBody, Visibility, bind_body, bind_query, bind_type};
 use catalog::{CatalogState, FunctionDef};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
@@ -12,13 +13,14 @@ use std::sync::Arc;
 use syntax::ast;
 use syntax::plpgsql::{Expression, VariableType};
 use tree::program::{Step, Target};
-use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind, Volatility};
+use tree::{Expr, ExprKind, Program, Volatility};
 use types::PgType;
 
-/// As [`binder::Catalog::routine_body`].
+/// As [`binder::Catalog::routine_body`]. `is_inside`: the environment has the catalog of [`binder::Catalog::inside`] this routine.
 pub fn routine_body(
     catalog: &CatalogState,
     routine: &binder::Routine,
+    is_inside: bool,
     environment: &Environment,
 ) -> Result<RoutineBody> {
     let def = routines::called_in(routines::existing(catalog, routine.oid)?, routine.collation);
@@ -28,7 +30,7 @@ pub fn routine_body(
     };
     let fields = def.field_domains(def.row_of);
     let body = match def.language.as_str() {
-        _ if def.has_environment() => None,
+        _ if def.has_environment() && !is_inside => Some(RoutineBody::Inside),
         "sql" if def.column_domains.iter().flatten().any(is_checked) => None,
         "sql" if fields.iter().flatten().any(is_checked) => routines::query_of(&def)?
             .filter(|query| has_domains(routine, query, fields, environment))
@@ -39,7 +41,7 @@ pub fn routine_body(
         _ if def.is_polymorphic() && routine.parameters.iter().any(|own| own.ty.innermost().1 > 1) => None,
         _ => {
             let types = routine.parameters.iter().map(|own| own.ty.clone()).collect::<Vec<_>>();
-            program(&*routines::called_with(Arc::clone(&def), &types)?, environment).map(RoutineBody::Program)
+            program(&*routines::called_with(Arc::clone(&def), &types)?, is_inside, environment)
         }
     };
     Ok(body.unwrap_or(RoutineBody::Statements))
@@ -69,11 +71,14 @@ fn has_domains(
 
 /// The function as a program, if it is one. It may still call routines and functions of the coordinator, and it may have
 /// sub-queries, which a node can run only if the binder makes one expression of it.
-pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Program>> {
-    if def.is_procedure || def.is_trigger || def.returns_set || def.has_environment() {
+fn program(def: &FunctionDef, is_inside: bool, environment: &Environment) -> Option<RoutineBody> {
+    if def.is_procedure || def.is_trigger || def.returns_set {
         return None;
     }
-    let (program, reads_clock) = bound(def, &compile::function(def).ok()?, environment)?;
+    let body = compile::function(def).ok()?;
+    let Some((program, reads_clock)) = bound_as(def, &body, is_inside, environment) else {
+        return (!is_inside && matches!(queries(&body, true), Some(Some(_)))).then_some(RoutineBody::Inside);
+    };
     let mut stays = reads_clock;
     for expr in &program.expressions {
         // The names of objects and the numbers of sequences are the coordinator's.
@@ -82,19 +87,29 @@ pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Progr
             stays |= matches!(&part.kind, ExprKind::Call(call) if is_of_sequences(call.function.implementation));
         });
     }
-    (!stays).then(|| Arc::new(program))
+    (!stays).then(|| RoutineBody::Program(Arc::new(program)))
 }
 
 /// Also tells whether a constant was `'now'` or the like. An expression that is wrong fails when it is reached.
 pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Option<(Program, bool)> {
+    bound_as(def, body, false, environment)
+}
+
+/// As [`bound`]. Outside of its routine, to bind a name counts as a read of its table by the calling statement, which then needs
+/// the right to it. So only inside may a body name tables in its declarations and in its branches, and read whole rows.
+fn bound_as(def: &FunctionDef, body: &Body, is_inside: bool, environment: &Environment) -> Option<(Program, bool)> {
     let environment = &environment.seeing(Visibility::All);
     let Output::Slots(output) = &body.output else { return None };
     let [result] = output[..] else { return None };
-    let has_fixed_types = body.slots.iter().all(|slot| !slot.is_record);
-    if !has_fixed_types || body.sites.iter().any(|site| names_table(site, environment)) {
+    if !is_inside && body.sites.iter().any(|site| names_table(site, environment)) {
         return None;
     }
-    let queries = queries(body).filter(|queries| queries.is_none() || !def.is_trigger)?;
+    let queries = queries(body, is_inside).filter(|queries| queries.is_none() || !def.is_trigger)?;
+    // A record that is set once after its declaration has one type. Only a body with queries is flattened, which sees whether it is set.
+    let has_one_type = |slot: usize| is_inside && queries.is_some() && assignments_count(body, slot) == 2;
+    if body.slots.iter().enumerate().any(|(at, slot)| slot.is_record && !has_one_type(at)) {
+        return None;
+    }
     let mut lookups = Vec::new();
     let mut slots = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
     let (mut steps, mut expressions, mut reads_clock) = (body.steps.clone(), Vec::new(), false);
@@ -104,8 +119,12 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
             let variables = body.variables(*visible, &slots, parameter_type);
             let bound = bind_query(written, &[], &Environment { variables: &variables, ..*environment }).ok()?;
             reads_clock |= bound.reads_clock;
-            let (record, found) = first_row(bound.query)?;
-            slots[*row] = record.ty.clone().into();
+            if !is_inside && bound.query.columns.len() != 1 {
+                return None;
+            }
+            let (record, found) = first_row(bound.query, environment.catalog)?;
+            let domains = Domains::of_fields(bound.domains.iter().copied()).with_collations(bound.collations);
+            slots[*row] = SlotType { base: record.ty.clone(), domains };
             lookups.push((at, [(*row, record), (body.found, found)]));
         }
         let Some(site) = step.expression().map(|number| &body.sites[number]) else { continue };
@@ -141,9 +160,13 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
         });
     }
     // The two assignments of each SELECT INTO stand after the other steps, so that no step moves.
+    let mut reads_found = false;
+    for expr in expressions.iter().chain(lookups.iter().map(|(_, [(_, record), _])| record)) {
+        expr.visit(&mut |part| reads_found |= part.kind == ExprKind::Parameter(body.found));
+    }
     for (at, assigned) in lookups {
         steps[at] = Step::Jump(steps.len());
-        for (slot, value) in assigned {
+        for (slot, value) in assigned.into_iter().filter(|(slot, _)| reads_found || *slot != body.found) {
             steps.push(Step::Assign { target: Target::slot(slot), value: expressions.len() });
             expressions.push(value);
         }
@@ -160,9 +183,9 @@ pub fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -> Optio
 /// A SELECT INTO by its step: the query, the variables that it sees, and the slot of its row.
 type Lookup = (usize, (Box<ast::SelectStmt>, Visible, usize));
 
-/// `None` if the body needs a session. Otherwise its SELECT INTOs, if it has these or sub-queries. Binding a query counts as a
-/// read of its tables by the calling statement, so all must come before the first branch.
-fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
+/// `None` if the body needs a session. Otherwise its SELECT INTOs, if it has these or sub-queries. Without `is_inside`, all must come
+/// before the first branch.
+fn queries(body: &Body, is_inside: bool) -> Option<Option<Vec<Lookup>>> {
     let (mut lookups, mut has_query, mut has_branched) = (Vec::new(), false, false);
     for (at, step) in body.steps.iter().enumerate() {
         if let Step::Session(operation) = step {
@@ -174,7 +197,7 @@ fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
             lookups.push((at, (plain_query(sql.parse().ok()?)?, *visible, *row)));
         }
         if matches!(step, Step::Session(_)) || step.expression().is_some_and(|site| has_subquery(&body.sites[site])) {
-            has_query = (!has_branched).then_some(true)?;
+            has_query = (is_inside || !has_branched).then_some(true)?;
         }
         has_branched |= !matches!(step, Step::Assign { .. } | Step::Session(_));
     }
@@ -183,17 +206,8 @@ fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
     (!has_query || !counts_rows).then(|| has_query.then_some(lookups))
 }
 
-/// The first row of a query that has one column, as a record, and whether there is such a row.
-fn first_row(query: Query) -> Option<(Expr, Expr)> {
-    let one = Some(Expr::integer(PgType::Int8, 1));
-    let [Column { name, ty, .. }] = <[Column; 1]>::try_from(query.columns.clone()).ok()?;
-    if query.with_ties || (query.limit.is_some() && query.limit != one) {
-        return None;
-    }
-    let subquery = |kind, query| ExprKind::Subquery(Box::new(Subquery { kind, query }));
-    let found = Expr::condition(subquery(SubqueryKind::Exists, query.clone()));
-    let fields = vec![Expr::new(ty.clone(), subquery(SubqueryKind::Scalar, Query { limit: one, ..query }))];
-    Some((Expr::new(PgType::Composite(vec![(name, ty)]), ExprKind::Row { fields, presence: None }), found))
+fn assignments_count(body: &Body, slot: usize) -> usize {
+    body.steps.iter().filter(|step| matches!(step, Step::Assign { target, .. } if target.slot == slot)).count()
 }
 
 fn has_subquery(site: &Site) -> bool {

@@ -32,7 +32,7 @@ pub struct StatementRelations {
     pub search_path: Vec<String>,
     pub host: Arc<StatementHost>,
     pub replicas: Arc<ReplicaChoice>,
-    pub(super) changes: ChangeView,
+    pub(super) changes: Arc<ChangeView>,
     /// Every table and view the statement named, for the check of its rights; those a definition named with their reader.
     named: Mutex<Vec<(TableId, Option<String>)>>,
     /// Held by whoever removes entries from `named`.
@@ -46,6 +46,16 @@ pub struct StatementRelations {
     /// Tables that lack rows which the statement should see.
     unstored: Vec<TableId>,
     present: Present,
+    /// Set if it only answers the lookups of a routine's body.
+    pub(super) inside: Option<Inside>,
+}
+
+/// The routine whose body looks names up.
+pub(super) struct Inside {
+    pub routine: u32,
+    pub role: String,
+    /// The value of the setting.
+    pub search_path: String,
 }
 
 impl StatementRelations {
@@ -64,7 +74,7 @@ impl StatementRelations {
     ) -> Result<StatementRelations> {
         let (catalog, transaction) = (Arc::clone(&host.system.catalog), txn.handle());
         let replicas = Arc::new(transaction.lock().await.replica_choice_showing(host.own).await?);
-        let changes = transaction.lock().await.change_view();
+        let changes = Arc::new(transaction.lock().await.change_view());
         if let Some(reads) = &reads {
             own.iter().filter_map(|(_, relation)| relation.table()).for_each(|table| reads.note_table(table.id));
         }
@@ -85,7 +95,35 @@ impl StatementRelations {
             changes,
             reads,
             unstored,
+            inside: None,
         })
+    }
+
+    /// The same statement, as the body of a routine sees it.
+    pub(super) fn for_body(&self, inside: Inside, search_path: Vec<String>) -> StatementRelations {
+        StatementRelations {
+            own: LocalRelations::default(),
+            catalog: Arc::clone(&self.catalog),
+            database: self.database.clone(),
+            search_path,
+            host: Arc::clone(&self.host),
+            replicas: Arc::clone(&self.replicas),
+            changes: Arc::clone(&self.changes),
+            named: Mutex::default(),
+            forgetting: Mutex::default(),
+            locked: Mutex::default(),
+            failure: Mutex::default(),
+            reads: self.reads.clone(),
+            sequences: Arc::clone(&self.sequences),
+            unstored: self.unstored.clone(),
+            present: self.present.clone(),
+            inside: Some(inside),
+        }
+    }
+
+    /// Whether the table lacks rows which the statement should see.
+    pub(super) fn is_unstored(&self, table: TableId) -> bool {
+        self.unstored.iter().any(|other| self.catalog.ancestors(*other).any(|it| it.id == table))
     }
 
     /// # Errors
@@ -123,10 +161,8 @@ impl StatementRelations {
             .own
             .iter()
             .filter_map(|(_, relation)| relation.table().filter(|_| matches!(relation, Relation::Target { .. })));
-        let is_unstored =
-            |id: &TableId| self.unstored.iter().any(|other| self.catalog.ancestors(*other).any(|it| it.id == *id));
         let mut read = named.iter().map(|(id, _)| *id).chain(own.map(|table| table.id));
-        if let Some(table) = read.find(is_unstored).and_then(|id| self.catalog.table_by_id(id)) {
+        if let Some(table) = read.find(|id| self.is_unstored(*id)).and_then(|id| self.catalog.table_by_id(id)) {
             let what = format!("this statement over several rows of \"{}\", whose trigger reads them,", table.name);
             return Err(Error::unsupported(what)
                 .hint("Declare its function STABLE if the rows may be seen as they were before the statement."));

@@ -22,6 +22,8 @@ pub struct Dependencies {
     /// Whether it calls PromQL, which finds the tables of line protocol only while it runs. `tables` lacks those.
     pub reads_measurements: bool,
     pub(crate) reads_ctids: bool,
+    /// As `Scope::reads_as_owner`.
+    reads_as_owner: bool,
 }
 
 impl Dependencies {
@@ -35,6 +37,7 @@ impl Dependencies {
             volatile_reads: scope.volatile_reads.lock().clone(),
             reads_measurements: scope.reads_measurements.load(Ordering::Relaxed),
             reads_ctids: scope.reads_ctids.load(Ordering::Relaxed),
+            reads_as_owner: scope.reads_as_owner.load(Ordering::Relaxed),
         }
     }
 
@@ -50,7 +53,10 @@ impl Dependencies {
     }
 
     pub(crate) fn hold_in(&self, scope: &Scope) -> bool {
-        self.has_same_answers(&scope.context) && self.relations.iter().all(|used| is_unchanged(used, scope))
+        let may_be_used = !(self.reads_as_owner && scope.is_for_explain());
+        may_be_used
+            && self.has_same_answers(&scope.context)
+            && self.relations.iter().all(|used| is_unchanged(used, scope))
     }
 
     /// It is asked first, because a statement needs privileges on each relation that it looks up, even for an outdated plan.

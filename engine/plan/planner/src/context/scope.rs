@@ -29,6 +29,8 @@ pub(crate) struct Scope {
     pub reads_measurements: AtomicBool,
     /// Set if it reads the `ctid` of a table.
     pub reads_ctids: AtomicBool,
+    /// Set if a routine that is inlined reads a table with rights that its caller may lack.
+    pub reads_as_owner: AtomicBool,
     /// As `Prepared::small_answers`.
     pub small_answers: Option<Arc<AtomicU64>>,
     /// Set if the answers of the only fragment go to a reader that takes dictionaries.
@@ -56,6 +58,7 @@ impl Scope {
             volatile_reads: Mutex::default(),
             reads_measurements: AtomicBool::new(false),
             reads_ctids: AtomicBool::new(false),
+            reads_as_owner: AtomicBool::new(false),
             small_answers: None,
             takes_dictionaries: AtomicBool::new(false),
             meter: OnceLock::new(),
@@ -69,6 +72,11 @@ impl Scope {
 
     pub fn shortcuts(&self) -> Shortcuts {
         self.context.settings.shortcuts
+    }
+
+    /// Whether the plan is made to be shown.
+    pub fn is_for_explain(&self) -> bool {
+        self.statistics.access.get().is_some_and(|access| access.is_for_explain)
     }
 
     /// What was looked up already stays so; everything else is the new context's.

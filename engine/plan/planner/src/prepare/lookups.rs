@@ -1,17 +1,21 @@
 //! The [`Planner`] as the binder's catalog. It knows relations itself, and asks the session's catalog for everything else.
 
+use super::inside::ask_inside;
 use super::planner::Planner;
 use crate::context::{Relation, session_catalog};
 use binder::{Catalog, RelationColumn, Writable};
-use proto::Result;
+use proto::{Error, Result};
 use resources::interrupt;
 use std::sync::Arc;
-use tree::{RelationName, StoredRelation};
+use tree::{BodyRole, RelationName, StoredRelation};
 use types::{Collation, PgType, UserType};
 
 impl Planner<'_> {
-    fn session(&self) -> &dyn Catalog {
-        session_catalog(&*self.scope.context.relations)
+    pub(super) fn session(&self) -> &dyn Catalog {
+        match &self.inside {
+            Some(inside) => inside.session,
+            None => session_catalog(&*self.scope.context.relations),
+        }
     }
 
     /// Asks the session's catalog. The plan is good only while the question gets the same answer. `key` tells questions apart.
@@ -21,9 +25,13 @@ impl Planner<'_> {
         Q: Fn(&dyn Catalog) -> T + Send + Sync + 'static,
     {
         let answer = question(self.session());
+        let routines = self.inside.as_ref().map(|inside| inside.routines.clone()).unwrap_or_default();
+        let key = if routines.is_empty() { key } else { format!("{routines:?} {key}") };
         self.scope.note_answer(key, || {
             let answer = answer.clone();
-            Arc::new(move |catalog: &dyn Catalog| question(catalog) == answer)
+            Arc::new(move |catalog: &dyn Catalog| {
+                ask_inside(catalog, &routines, &|inner| question(inner) == answer) == Some(true)
+            })
         });
         answer
     }
@@ -31,6 +39,7 @@ impl Planner<'_> {
 
 impl Catalog for Planner<'_> {
     fn relation(&self, name: &RelationName) -> Result<Option<binder::Relation>> {
+        let Some(name) = &self.read_as(name) else { return Ok(None) };
         let Some(relation) = self.scope.relation(name) else {
             if name.is_of_past() {
                 self.scope.context.relations.past(name)?;
@@ -64,6 +73,7 @@ impl Catalog for Planner<'_> {
 
     /// The plan depends on the definition of a table already, and the columns of a view keep their order when it is replaced.
     fn collations(&self, name: &RelationName) -> Vec<Option<Collation>> {
+        let Some(name) = &self.read_as(name) else { return Vec::new() };
         let relation = if matches!(name, RelationName::Target(_)) { None } else { self.scope.relation(name) };
         match relation.as_ref().and_then(|relation| relation.table()) {
             Some(table) => table.columns.iter().map(|column| column.collation).collect(),
@@ -98,6 +108,11 @@ impl Catalog for Planner<'_> {
     }
 
     fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        // The system's catalogs know only the search path of the session.
+        if let Some(inside) = &self.inside {
+            inside.refuse();
+            return Err(Error::internal("the name of an object was looked up inside a routine"));
+        }
         let (ty, name) = (ty.clone(), name.to_owned());
         self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
     }
@@ -165,6 +180,18 @@ impl Catalog for Planner<'_> {
         self.session().routine_body(routine, environment)
     }
 
+    fn inside(&self, routine: u32, bind: &mut dyn FnMut(&dyn Catalog, BodyRole)) -> bool {
+        self.enter(routine, bind)
+    }
+
+    fn open_table(&self, name: &RelationName) -> Option<proto::TableId> {
+        self.opened(name)
+    }
+
+    fn defines_aggregate(&self) -> bool {
+        self.is_in_aggregate.get()
+    }
+
     fn has_own_rows(&self, name: &RelationName) -> bool {
         let name = name.clone();
         self.asked(format!("own rows {name:?}"), move |catalog| catalog.has_own_rows(&name))
@@ -190,6 +217,7 @@ impl Catalog for Planner<'_> {
     }
 
     fn note_volatile_read(&self, relation: proto::TableId) {
+        self.inside.iter().for_each(|inside| inside.check_volatile_read(self, relation));
         self.scope.volatile_reads.lock().push(relation);
     }
 

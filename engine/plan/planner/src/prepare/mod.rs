@@ -1,10 +1,11 @@
 //! Binding and lowering.
 //!
-//! The `planner` calls both, and answers the binder's `lookups`. `promql` finds the table of samples, and `output` describes the result,
-//! with the help of `sum_scales`.
+//! The `planner` calls both, and answers the binder's `lookups`, also `inside` routines. `promql` finds the table of samples, and
+//! `output` describes the result, with the help of `sum_scales`.
 //! `imported` adds the imported and finished rows to the view of a continuous aggregate.
 
 mod imported;
+mod inside;
 mod lookups;
 mod output;
 mod planner;

@@ -1,6 +1,7 @@
 //! From a statement to a logical plan. The [`Planner`] is the binder's catalog (`lookups`), and gives lowering the plan of each relation.
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
+use super::inside::Inside;
 use super::output::{OutputColumn, output_columns};
 use super::sum_scales::sum_scales;
 use crate::bindable::{Bindable, Written};
@@ -55,6 +56,10 @@ pub(crate) struct Planner<'a> {
     /// The continuous aggregate whose query is being lowered.
     lowered_aggregate: Cell<Option<TableId>>,
     is_for_client: Cell<bool>,
+    /// The query of a continuous aggregate is being bound or inlined, or that of a view which it reads.
+    pub(super) is_in_aggregate: Cell<bool>,
+    /// Set if it only answers the lookups of a routine's body.
+    pub(super) inside: Option<Inside<'a>>,
 }
 
 /// A relation that the statement reads.
@@ -86,8 +91,15 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// As `new`.
     pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &DateParsingContext) -> Result<Planner<'a>> {
-        let time = reading.context(scope.context.settings.now_us)?;
-        Ok(Planner {
+        Ok(Planner::with_time(state, scope, reading.context(scope.context.settings.now_us)?))
+    }
+
+    pub(super) fn for_body<'b>(&'b self, inside: Inside<'b>) -> Planner<'b> {
+        Planner { inside: Some(inside), ..Planner::with_time(self.state, self.scope, self.time) }
+    }
+
+    fn with_time(state: &'a SessionState, scope: &'a Scope, time: TimeContext) -> Planner<'a> {
+        Planner {
             state,
             scope,
             time,
@@ -100,7 +112,9 @@ impl<'a> Planner<'a> {
             aggregate: None,
             lowered_aggregate: Cell::new(None),
             is_for_client: Cell::new(false),
-        })
+            is_in_aggregate: Cell::new(false),
+            inside: None,
+        }
     }
 
     /// For a plan that runs once, with these values.
@@ -164,16 +178,31 @@ impl<'a> Planner<'a> {
     fn view_source(&self, id: TableId, query: &ViewQuery, is_locked: bool) -> Result<PlannedRelation> {
         let name = self.scope.context.relations.aggregates().map(|all| all.name(id)).unwrap_or_default();
         self.nested(|environment| {
-            let bound = bind_stored(query.bound_as(&name)?, Reader::OwnerOf(id), environment)?;
+            let stored = query.bound_as(&name)?;
+            let bound =
+                self.in_aggregate(self.is_aggregate(id), || bind_stored(stored, Reader::OwnerOf(id), environment))?;
             if is_locked { binder::with_addresses(bound, environment) } else { Ok(bound) }
         })
     }
 
+    fn in_aggregate<T>(&self, is_aggregate: bool, work: impl FnOnce() -> T) -> T {
+        let outer = self.is_in_aggregate.get();
+        self.is_in_aggregate.set(outer || is_aggregate);
+        let done = work();
+        self.is_in_aggregate.set(outer);
+        done
+    }
+
+    fn is_aggregate(&self, view: TableId) -> bool {
+        let aggregates = self.scope.context.relations.aggregates();
+        self.aggregate == Some(view) || aggregates.is_some_and(|known| known.all().contains_key(&view))
+    }
+
     pub(super) fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
         // What a continuous aggregate stores must not depend on a setting.
-        let inlines = self.scope.shortcuts().takes_always(Shortcut::FunctionInlining)
-            || self.aggregate_of(&bound.query).is_some();
-        let bound = binder::inline(bound, &self.environment(), !inlines)?;
+        let is_aggregate = self.aggregate_of(&bound.query).is_some();
+        let inlines = self.scope.shortcuts().takes_always(Shortcut::FunctionInlining) || is_aggregate;
+        let bound = self.in_aggregate(is_aggregate, || binder::inline(bound, &self.environment(), !inlines))?;
         self.check_sources(&bound.query)?;
         let bound = binder::with_lock_calls(&bound, &self.environment())?;
         check_columns(&bound.query, &self.hidden.borrow())?;
@@ -191,11 +220,11 @@ impl<'a> Planner<'a> {
 
     /// The aggregate that has this query. A view's query reads its relations as the owner of that view.
     fn aggregate_of(&self, query: &tree::Query) -> Option<TableId> {
-        let (aggregates, mut found) = (self.scope.context.relations.aggregates(), None);
+        let mut found = None;
         query.visit_queries(&mut |query| {
             for source in query.sources() {
                 if let Rows::Relation(RelationName::Id { reader: Reader::OwnerOf(view), .. }) = &source.rows
-                    && (self.aggregate == Some(*view) || aggregates.is_some_and(|known| known.all().contains_key(view)))
+                    && self.is_aggregate(*view)
                 {
                     found = Some(*view);
                 }

@@ -1,18 +1,28 @@
 //! Turns a program with sub-queries into one expression, since no node can run a query from within a program. Each variable is
 //! replaced by the value that it was last given, and what follows a branch is copied into each of its arms.
 
+use super::seal::{after, may_fail};
 use super::substitute::{Facts, Ids};
 use tree::program::{Step, Target, assigned};
 use tree::{Body, Case, Expr, ExprKind, Program};
+use types::PgType;
 
 /// Of steps and of the parts of all values together. It also ends the attempt on a loop.
 const WORK_MAX: usize = 2000;
 /// Branches within each other.
 const DEPTH_MAX: usize = 40;
 
+/// What becomes of a value that is assigned, but that the result does not need.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Unused {
+    Dropped,
+    /// It is computed in its turn if it may fail, since that may be how the program refuses its caller.
+    Computed,
+}
+
 /// The result of the program, over its first `arguments_count` slots. `None` if it loops, may raise an error of its own, or
 /// calls something that must be computed exactly once.
-pub(super) fn flattened(program: &Program, arguments_count: usize, ids: &mut Ids) -> Option<Expr> {
+pub(super) fn flattened(program: &Program, arguments_count: usize, unused: Unused, ids: &mut Ids) -> Option<Expr> {
     if program.expressions.iter().map(Facts::of).any(|facts| facts.is_volatile) {
         return None;
     }
@@ -20,11 +30,12 @@ pub(super) fn flattened(program: &Program, arguments_count: usize, ids: &mut Ids
         true => Expr::new(ty.clone(), ExprKind::Parameter(slot)),
         false => Expr::null(ty.clone()),
     });
-    Flattening { program, ids, work: 0 }.result(0, values.collect(), 0)
+    Flattening { program, unused, ids, work: 0 }.result(0, values.collect(), 0)
 }
 
 struct Flattening<'a> {
     program: &'a Program,
+    unused: Unused,
     ids: &'a mut Ids,
     work: usize,
 }
@@ -37,6 +48,9 @@ impl Flattening<'_> {
             at = match &self.program.steps[at] {
                 Step::Assign { target: Target { slot, field: None, if_null: None }, value } => {
                     values[*slot] = self.value(*value, &values)?;
+                    if self.unused == Unused::Computed && may_fail(&self.program.expressions[*value]) {
+                        return self.result_after(*slot, at + 1, values, depth);
+                    }
                     at + 1
                 }
                 Step::Jump(to) => *to,
@@ -53,10 +67,32 @@ impl Flattening<'_> {
         }
     }
 
+    /// As `result`, but computes the value of the slot first.
+    fn result_after(&mut self, slot: usize, at: usize, values: Vec<Expr>, depth: usize) -> Option<Expr> {
+        if depth >= DEPTH_MAX {
+            return None;
+        }
+        let value = self.copy(&values[slot])?;
+        let result = self.result(at, values, depth + 1)?;
+        let parts = match &value.kind {
+            ExprKind::Row { fields, presence: None } => fields.clone(),
+            _ => vec![value],
+        };
+        if parts == std::slice::from_ref(&result) { Some(result) } else { after(parts, result) }
+    }
+
     fn value(&mut self, expression: usize, values: &[Expr]) -> Option<Expr> {
         let mut value = self.copy(&self.program.expressions[expression])?;
         let filled = value.rewrite(&mut |part| {
+            // A row that is made of its fields is never NULL.
+            if let ExprKind::Row { presence, .. } = &mut part.kind {
+                presence.take_if(|row| read(row, values).is_some_and(is_made));
+            }
             let Some(known) = read(part, values) else { return Ok(true) };
+            // Only the session can say that a record is not assigned yet.
+            if known.ty == PgType::Record && part.ty != PgType::Record {
+                return Err(());
+            }
             *part = assigned(self.copy(known).ok_or(())?, &part.ty);
             Ok::<_, ()>(false)
         });
@@ -65,6 +101,11 @@ impl Flattening<'_> {
 
     /// The sub-queries of each copy get ids of their own.
     fn copy(&mut self, value: &Expr) -> Option<Expr> {
+        // The fields of a row may be copies of one query.
+        if let ExprKind::Row { fields, presence: None } = &value.kind {
+            let fields = fields.iter().map(|field| self.copy(field)).collect::<Option<_>>()?;
+            return Some(Expr::new(value.ty.clone(), ExprKind::Row { fields, presence: None }));
+        }
         self.spend(Facts::of(value).parts_count)?;
         let around = self.ids.select(vec![value.clone()], None, None);
         let Body::Select(mut select) = self.ids.renumbered(&around).body else { return None };
@@ -75,6 +116,10 @@ impl Flattening<'_> {
         self.work += work;
         (self.work <= WORK_MAX).then_some(())
     }
+}
+
+fn is_made(row: &Expr) -> bool {
+    matches!(row.kind, ExprKind::Row { presence: None, .. })
 }
 
 /// The value of a slot, or of a field of the row in a slot, if the expression only reads that.

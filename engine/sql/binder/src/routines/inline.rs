@@ -10,6 +10,7 @@
 //! Every routine is looked up here, which checks the right to execute it and makes the plan depend on its definition.
 
 use super::calls::named;
+use super::seal::{sealed_rows, sealed_value};
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
 use super::template::{Form, Template};
 use super::{Routine, elements, fold};
@@ -19,7 +20,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use tree::program::{Step, Target};
-use tree::{Body, Call, Expr, ExprKind, FromEntry, Program, Query, RelationName, Rows, Volatility};
+use tree::{Body, Call, Distinct, Expr, ExprKind, FromEntry, FromItem, Program, Query, RelationName, Rows, Volatility};
 
 /// Bodies within bodies. The session runs those that are deeper.
 pub(super) const DEPTH_MAX: usize = 16;
@@ -88,10 +89,14 @@ pub(super) struct Inliner<'a> {
     domains_depth: usize,
     nested_domains_count: usize,
     pub reads_clock: bool,
+    /// The catalog is that of [`crate::Catalog::inside`].
+    pub is_inside: bool,
+    /// How many bodies have been bound in such a catalog.
+    pub insides_count: usize,
 }
 
 impl<'a> Inliner<'a> {
-    fn new(environment: &'a Environment<'a>, ids: Ids, queries: Queries) -> Inliner<'a> {
+    pub(super) fn new(environment: &'a Environment<'a>, ids: Ids, queries: Queries) -> Inliner<'a> {
         Inliner {
             environment,
             ids,
@@ -103,6 +108,8 @@ impl<'a> Inliner<'a> {
             domains_depth: 0,
             nested_domains_count: 0,
             reads_clock: false,
+            is_inside: false,
+            insides_count: 0,
         }
     }
 
@@ -170,7 +177,31 @@ impl<'a> Inliner<'a> {
             call.function = function;
             self.reads_clock |= reads_clock || inner.reads_clock;
         }
-        query.sources_mut().into_iter().try_for_each(|source| self.source(source))
+        query.sources_mut().into_iter().try_for_each(|source| self.source(source))?;
+        self.selected_set(query)
+    }
+
+    /// `SELECT f()` has the rows of `SELECT * FROM f()`, where the body can take the place of the call.
+    fn selected_set(&mut self, query: &mut Query) -> Result<()> {
+        let Body::Select(select) = &mut query.body else { return Ok(()) };
+        let is_bare = select.from.is_none()
+            && select.grouping.is_none()
+            && select.windows.is_empty()
+            && !matches!(select.distinct, Distinct::On(_))
+            && [&select.filter, &select.having, &select.qualify].iter().all(|clause| clause.is_none());
+        let [level] = &select.sets[..] else { return Ok(()) };
+        let [set] = &level[..] else { return Ok(()) };
+        if !is_bare || self.environment.catalog.defines_aggregate() {
+            return Ok(());
+        }
+        let (name, columns) = (set.call.function.label().to_owned(), set.columns.clone());
+        let rows = Rows::Functions { calls: vec![set.clone()], ordinality: false };
+        let mut source = FromEntry { name, rows, columns, presence: None };
+        self.source(&mut source)?;
+        if matches!(source.rows, Rows::Query(_)) {
+            (select.from, select.sets) = (Some(FromItem::Source(Box::new(source))), Vec::new());
+        }
+        Ok(())
     }
 
     fn source(&mut self, source: &mut FromEntry) -> Result<()> {
@@ -187,10 +218,19 @@ impl<'a> Inliner<'a> {
             return Ok(());
         }
         match &template.form {
-            Form::Query(body) if routine.returns_set && self.takes_query(routine, body, args) => {
+            Form::Query(body) | Form::Sealed(body) if routine.returns_set => {
                 let mut rows = self.ids.renumbered(body);
-                rows.expressions_mut().into_iter().for_each(|expr| substitute(expr, args));
-                source.rows = Rows::Query(if routine.strict { guarded_rows(rows, args, &mut self.ids) } else { rows });
+                if routine.strict {
+                    rows = guarded_rows(rows, args, &mut self.ids);
+                }
+                let rows = match template.form {
+                    Form::Sealed(_) => sealed_rows(rows, &self.uncomputed(args), &mut self.ids),
+                    _ => Some(rows),
+                };
+                if let Some(mut rows) = rows.filter(|rows| self.takes_query(routine, &rows.expressions(), body, args)) {
+                    rows.expressions_mut().into_iter().for_each(|expr| substitute(expr, args));
+                    source.rows = Rows::Query(rows);
+                }
             }
             _ if routine.returns_set => {}
             _ => {
@@ -215,7 +255,7 @@ impl<'a> Inliner<'a> {
         let Some(template) = self.template(call)? else { return Ok(None) };
         let routine = &template.routine;
         let body = match &template.form {
-            Form::Query(body) if routine.column_types() == [routine.result.clone()] => body,
+            Form::Query(body) | Form::Sealed(body) if routine.column_types() == [routine.result.clone()] => body,
             Form::Program(program) => {
                 give_program(call, routine, Arc::clone(program));
                 return Ok(None);
@@ -225,13 +265,20 @@ impl<'a> Inliner<'a> {
         let rows = self.ids.renumbered(body);
         let value = first_value(rows, &mut self.ids);
         let mut value = if routine.strict { guarded_value(value, &call.args) } else { value };
+        if matches!(template.form, Form::Sealed(_)) {
+            let Some(sealed) = sealed_value(value, &self.uncomputed(&call.args), &mut self.ids) else {
+                return Ok(None);
+            };
+            value = sealed;
+        }
         let facts = Facts::of(&value);
         let fits = |(position, arg): (usize, &Expr)| match uses(&[&value], position) {
             0 => !Facts::of(arg).is_volatile,
             1 => true,
             _ => is_repeatable(arg),
         };
-        if call.args.iter().enumerate().all(fits) && (!facts.has_query || self.takes_query(routine, body, &call.args)) {
+        let takes_query = || self.takes_query(routine, &[&value], body, &call.args);
+        if call.args.iter().enumerate().all(fits) && (!facts.has_query || takes_query()) {
             substitute(&mut value, &call.args);
             return Ok(Some(value));
         }
@@ -243,8 +290,8 @@ impl<'a> Inliner<'a> {
     }
 
     /// A sub-query may be computed once for many rows, or for rows that do not need it. Its arguments may be computed for each
-    /// of its own rows.
-    fn takes_query(&self, routine: &Routine, body: &Query, args: &[Expr]) -> bool {
+    /// of its own rows. `replacement` is what has been made of the `body` for this call, and still has its parameters.
+    fn takes_query(&self, routine: &Routine, replacement: &[&Expr], body: &Query, args: &[Expr]) -> bool {
         let is_allowed = match self.queries {
             Queries::All => true,
             Queries::NotVolatile => routine.volatility != Volatility::Volatile,
@@ -253,9 +300,21 @@ impl<'a> Inliner<'a> {
         let is_pure = |facts: Facts| !facts.is_volatile && !facts.calls_session;
         let fits = |(position, arg): (usize, &Expr)| {
             let count = uses(&body.expressions(), position) + usize::from(routine.strict);
-            is_repeatable(arg) || (count <= 1 && is_pure(Facts::of(arg)))
+            is_repeatable(arg) || (count.max(uses(replacement, position)) <= 1 && is_pure(Facts::of(arg)))
         };
         is_allowed && is_pure(Facts::of_query(body)) && args.iter().enumerate().all(fits)
+    }
+
+    /// The parameters whose arguments are not values yet, and so may fail. A column may stand for any expression, and so does a
+    /// parameter of a body that is being inlined.
+    fn uncomputed(&self, args: &[Expr]) -> Vec<Expr> {
+        let is_value = |arg: &Expr| match arg.kind {
+            ExprKind::Constant(_) => true,
+            ExprKind::Parameter(_) => self.open.is_empty(),
+            _ => false,
+        };
+        let others = args.iter().enumerate().filter(|(_, arg)| !is_value(arg));
+        others.map(|(position, arg)| Expr::new(arg.ty.clone(), ExprKind::Parameter(position))).collect()
     }
 }
 

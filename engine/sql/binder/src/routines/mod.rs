@@ -1,5 +1,6 @@
 //! Users' functions and procedures. A call is bound by what the routine declares (`calls`), and that is what a definition
-//! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and at their bodies.
+//! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and `template` at their bodies.
+//! A body with a role or a search path of its own is bound `inside` its routine, and gets a `seal` if that role may read more.
 //!
 //! Users' `operators` and `casts` become calls of their `support` functions. An aggregate is compiled into a `fold` when it is inlined,
 //! and an operator or a cast that applies to the `elements` of an array into a program.
@@ -10,8 +11,10 @@ mod elements;
 mod flatten;
 mod fold;
 mod inline;
+mod inside;
 mod operators;
 mod result_domain;
+mod seal;
 mod substitute;
 mod support;
 mod template;
@@ -58,8 +61,10 @@ pub struct Routine {
     pub collation: Option<Collation>,
     /// It was found through the search path, in a schema before `pg_catalog`.
     pub precedes_builtins: bool,
-    /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
-    pub source: Option<String>,
+    /// It has a role or settings of its own.
+    pub has_environment: bool,
+    /// The text of its body.
+    pub source: String,
     /// Its body, if that was bound when the routine was created.
     pub stored: Option<StoredBody>,
     pub derived: Option<Derived>,
@@ -88,6 +93,8 @@ pub enum RoutineBody {
     /// One query that only reads.
     Query(Box<ast::SelectStmt>),
     Program(Arc<Program>),
+    /// That shows only in the catalog of [`crate::Catalog::inside`].
+    Inside,
     /// Nothing: the session runs it.
     Statements,
 }

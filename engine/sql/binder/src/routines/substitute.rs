@@ -165,8 +165,9 @@ pub(super) fn guarded_value(value: Expr, args: &[Expr]) -> Expr {
 
 /// The rows of a strict function: none if an argument is NULL.
 pub(super) fn guarded_rows(rows: Query, args: &[Expr], ids: &mut Ids) -> Query {
-    let tests =
-        args.iter().filter(|arg| may_be_null(arg)).map(|arg| arg.clone().is(Test::Null, true)).collect::<Vec<_>>();
+    let is_given =
+        |(position, arg): (usize, &Expr)| Expr::new(arg.ty.clone(), ExprKind::Parameter(position)).is(Test::Null, true);
+    let tests = args.iter().enumerate().filter(|(_, arg)| may_be_null(arg)).map(is_given).collect::<Vec<_>>();
     if tests.is_empty() { rows } else { ids.filtered(rows, Some(Expr::all(tests))) }
 }
 

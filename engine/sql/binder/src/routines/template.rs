@@ -1,7 +1,7 @@
 //! Loads a routine for the inliner: binds its body, inlines the calls in it, and decides in which form it can be used.
 
 use super::calls::named;
-use super::flatten::flattened;
+use super::flatten::{Unused, flattened};
 use super::inline::{BODY_PARTS_MAX, DEPTH_MAX, Inliner, Queries};
 use super::substitute::Facts;
 use super::{Routine, RoutineBody, bind_body};
@@ -12,15 +12,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tree::{Call, Expr, ExprKind, Program, Query, Rows, StoredRelation, Volatility};
 
+/// Of a program that is flattened inside its routine. Each read of a variable repeats its query, and a single call would take much
+/// longer for more of them than the session does.
+const SUBQUERIES_MAX: usize = 6;
+
 /// A routine with its body, in which all calls are inlined already.
 pub(super) struct Template {
     pub routine: Arc<Routine>,
     pub form: Form,
-    parts_count: usize,
 }
 
 pub(super) enum Form {
     Query(Box<Query>),
+    /// A query that may read what its caller may not.
+    Sealed(Box<Query>),
     Program(Arc<Program>),
     Session,
 }
@@ -61,7 +66,7 @@ impl Inliner<'_> {
             }
         }
         if is_as_declared && (self.keeps_calls || self.open.contains(&oid) || self.open.len() >= DEPTH_MAX) {
-            return Ok(Rc::new(Template { routine, form: Form::Session, parts_count: 0 }));
+            return Ok(Rc::new(Template { routine, form: Form::Session }));
         }
         let refusal =
             Error::unsupported(format!("an array with other dimensions than function {} declares", routine.name))
@@ -77,12 +82,13 @@ impl Inliner<'_> {
         if !is_as_declared && !matches!(form, Form::Query(_)) {
             return Err(refusal);
         }
-        let template = Rc::new(Template { routine, form, parts_count });
+        let template = Rc::new(Template { routine, form });
         self.known.push(Rc::clone(&template));
         Ok(template)
     }
 
-    fn body(&mut self, routine: &Routine) -> Result<(Form, usize)> {
+    /// Also tells how many parts it has.
+    pub(super) fn body(&mut self, routine: &Routine) -> Result<(Form, usize)> {
         match self.environment.catalog.routine_body(routine, self.environment)? {
             RoutineBody::Query(written) => {
                 let context = format!("SQL function \"{}\" during inlining", routine.name);
@@ -100,24 +106,39 @@ impl Inliner<'_> {
                 Ok((Form::Session, 0))
             }
             RoutineBody::Program(program) if program.expressions.iter().any(|expr| Facts::of(expr).has_query) => {
-                let Some(value) = flattened(&program, routine.parameters.len(), &mut self.ids) else {
-                    return Ok((Form::Session, 0));
-                };
-                let query = self.ids.select(vec![value], None, None);
-                self.query_form(routine, query)
+                self.flat_form(routine, &program)
             }
-            RoutineBody::Program(program) => {
-                let (mut program, mut parts_count, mut needs_host) = (Arc::unwrap_or_clone(program), 0, false);
+            RoutineBody::Program(written) => {
+                let (mut program, mut needs_host) = (Program::clone(&written), false);
                 for expr in &mut program.expressions {
                     self.expression(expr)?;
                     let facts = Facts::of(expr);
                     needs_host |= facts.calls_host || facts.has_query;
-                    parts_count += self.parts_count(expr);
                 }
-                Ok((if needs_host { Form::Session } else { Form::Program(Arc::new(program)) }, parts_count))
+                let count: usize = program.expressions.iter().map(parts_count).sum();
+                match needs_host {
+                    false => Ok((Form::Program(Arc::new(program)), count)),
+                    true if self.is_inside => self.flat_form(routine, &written),
+                    true => Ok((Form::Session, 0)),
+                }
             }
+            RoutineBody::Inside => self.inside_form(routine),
             RoutineBody::Statements => Ok((Form::Session, 0)),
         }
+    }
+
+    fn flat_form(&mut self, routine: &Routine, program: &Program) -> Result<(Form, usize)> {
+        let unused = if self.is_inside { Unused::Computed } else { Unused::Dropped };
+        let Some(value) = flattened(program, routine.parameters.len(), unused, &mut self.ids) else {
+            return Ok((Form::Session, 0));
+        };
+        let mut subqueries_count = 0;
+        value.visit(&mut |part| subqueries_count += usize::from(matches!(part.kind, ExprKind::Subquery(_))));
+        if self.is_inside && subqueries_count > SUBQUERIES_MAX {
+            return Ok((Form::Session, 0));
+        }
+        let query = self.ids.select(vec![value], None, None);
+        self.query_form(routine, query)
     }
 
     fn reads_view(&self, expr: &Expr) -> bool {
@@ -138,23 +159,8 @@ impl Inliner<'_> {
         if routine.volatility == Volatility::Volatile && evaluates_promql(&query) {
             return Ok((Form::Session, 0));
         }
-        let parts_count = query.expressions().into_iter().map(|expr| self.parts_count(expr)).sum();
-        Ok((Form::Query(Box::new(query)), parts_count))
-    }
-
-    /// A program counts at each of its calls, because it is compiled for each.
-    fn parts_count(&self, expr: &Expr) -> usize {
-        let mut count = 0;
-        expr.visit(&mut |part| {
-            count += 1;
-            if let ExprKind::Call(call) = &part.kind
-                && let Some(routine) = call.function.routine().filter(|routine| routine.program.is_some())
-            {
-                count +=
-                    self.known.iter().find(|known| known.routine.oid == routine.oid).map_or(0, |it| it.parts_count);
-            }
-        });
-        count
+        let count = query.expressions().into_iter().map(parts_count).sum();
+        Ok((Form::Query(Box::new(query)), count))
     }
 
     /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.
@@ -183,6 +189,20 @@ impl Inliner<'_> {
         Err(Error::unsupported(call)
             .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
     }
+}
+
+/// A program counts at each of its calls, because it is compiled for each.
+fn parts_count(expr: &Expr) -> usize {
+    let mut count = 0;
+    expr.visit(&mut |part| {
+        count += 1;
+        if let ExprKind::Call(call) = &part.kind
+            && let Some(program) = call.function.routine().and_then(|routine| routine.program.as_ref())
+        {
+            count += program.expressions.iter().map(parts_count).sum::<usize>();
+        }
+    });
+    count
 }
 
 fn evaluates_promql(body: &Query) -> bool {

@@ -34,7 +34,7 @@ impl Draw<'_> {
             2 => format!("({k} {} {})", self.dice.pick(&["+", "-"]), self.int(scope)),
             3 => format!("CASE WHEN {} THEN {} ELSE {number} END", self.truth(scope), self.int(scope)),
             4 => format!("{}({}, {number})", self.dice.pick(&["coalesce", "nullif", "least"]), self.int(scope)),
-            5..8 => format!("{}({})", self.dice.pick(&["n_of", "n_of_pl"]), self.int(scope)),
+            5..8 => format!("{}({})", self.dice.pick(&["n_of", "n_of_pl", "n_of_owner", "n_of_row"]), self.int(scope)),
             8..15 => k.clone(),
             _ => n.clone(),
         }

@@ -6,7 +6,7 @@ use dice::Dice;
 /// The rows of the large table do not fit into one batch.
 const LARGE_ROWS_COUNT: usize = 10_500;
 
-const ROUTINES: [&str; 7] = [
+const ROUTINES: [&str; 9] = [
     "CREATE TABLE log (v int)",
     "CREATE FUNCTION noted(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING v'",
     "CREATE FUNCTION noted_pl(x int) RETURNS int LANGUAGE plpgsql AS 'BEGIN INSERT INTO log VALUES (x); RETURN x; END'",
@@ -14,6 +14,11 @@ const ROUTINES: [&str; 7] = [
     "CREATE FUNCTION s_of(int) RETURNS text STABLE LANGUAGE sql AS 'SELECT s FROM t1 WHERE k = $1'",
     "CREATE FUNCTION n_of_pl(x int) RETURNS int STABLE LANGUAGE plpgsql \
      AS 'DECLARE v int; BEGIN SELECT n INTO v FROM t1 WHERE k = x; RETURN v; END'",
+    "CREATE FUNCTION n_of_owner(int) RETURNS int STABLE SECURITY DEFINER SET search_path = public LANGUAGE sql \
+     AS 'SELECT n FROM t1 WHERE k = $1'",
+    "CREATE FUNCTION n_of_row(x int) RETURNS int STABLE LANGUAGE plpgsql \
+     AS 'DECLARE r record; BEGIN SELECT n, s INTO r FROM t0 WHERE k = x; IF NOT FOUND THEN RETURN 0; END IF; \
+     IF r.s IS NULL THEN RETURN r.n; END IF; RETURN (SELECT count(*) FROM t1 WHERE n = r.n); END'",
     "CREATE FUNCTION s_of_pl(x int) RETURNS text STABLE LANGUAGE plpgsql \
      AS 'DECLARE v text; BEGIN FOR v IN SELECT s FROM t0 WHERE k = x LOOP RETURN v; END LOOP; RETURN NULL; END'",
 ];

@@ -12,7 +12,7 @@ use crate::histories::step::ROLE;
 const FREE_COLUMN: usize = FIXED_COLUMNS.len();
 
 /// What tables and templates use.
-pub const PRELUDE: [&str; 20] = [
+pub const PRELUDE: [&str; 24] = [
     "CREATE EXTENSION citext",
     "CREATE EXTENSION cube",
     "CREATE EXTENSION pg_trgm",
@@ -33,6 +33,11 @@ pub const PRELUDE: [&str; 20] = [
     "CREATE AGGREGATE earliest(anyelement) (sfunc = older, stype = anyelement)",
     "CREATE CAST (level AS bytea) WITH INOUT",
     "CREATE FUNCTION tag_of(x int) RETURNS text STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT tag FROM t0 WHERE id = x); END'",
+    // Only the owner of these functions may read the table.
+    "CREATE TABLE barred AS SELECT generate_series(2, 40, 7) AS id",
+    "CREATE FUNCTION is_barred(x int) RETURNS bool STABLE SECURITY DEFINER LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM barred WHERE id = x)'",
+    "CREATE FUNCTION all_barred() RETURNS SETOF int STABLE SECURITY DEFINER LANGUAGE sql AS 'SELECT id + 1 FROM barred'",
+    "CREATE FUNCTION first_barred() RETURNS int STABLE SECURITY DEFINER LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT min(id) FROM barred); END'",
 ];
 
 impl Draw<'_> {
@@ -202,7 +207,9 @@ impl Draw<'_> {
                 (self.trigger(table, name), Some(format!("DROP TRIGGER IF EXISTS {name} ON {on}")))
             }
             (11..13, _) if !table.has(Feature::Aggregate) => {
-                let condition = format!("id % 4 <> 1 OR {}", self.condition(&scope));
+                let barred = self.shape.pick(&["is_barred(id)", "id IN (SELECT all_barred())", "id = first_barred()"]);
+                let barred = self.maybe(40, || format!("NOT {barred} AND "));
+                let condition = format!("{barred}id % 4 <> 1 OR {}", self.condition(&scope));
                 if table.has(Feature::Policy) {
                     let kind = self.shape.pick(&["PERMISSIVE", "RESTRICTIVE"]);
                     let command =
