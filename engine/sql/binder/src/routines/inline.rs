@@ -9,6 +9,7 @@
 //!
 //! Every routine is looked up here, which checks the right to execute it and makes the plan depend on its definition.
 
+use super::call_places::call_places;
 use super::calls::named;
 use super::seal::{sealed_rows, sealed_value};
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
@@ -17,6 +18,7 @@ use super::{Routine, elements, fold};
 use crate::{BoundQuery, Environment, Visibility};
 use proto::{Error, Result, TableId};
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use tree::program::{Step, Target};
@@ -93,6 +95,8 @@ pub(super) struct Inliner<'a> {
     pub is_inside: bool,
     /// How many bodies have been bound in such a catalog.
     pub insides_count: usize,
+    /// The [`call_places`] that have not been reached yet.
+    call_places: HashSet<*const Expr>,
 }
 
 impl<'a> Inliner<'a> {
@@ -110,16 +114,27 @@ impl<'a> Inliner<'a> {
             reads_clock: false,
             is_inside: false,
             insides_count: 0,
+            call_places: HashSet::new(),
         }
     }
 
     pub(super) fn query(&mut self, query: &mut Query) -> Result<()> {
+        // What an aggregate stores depends on which of its calls are inlined.
+        if !self.environment.catalog.defines_aggregate() {
+            self.call_places.extend(call_places(query));
+        }
         query.expressions_mut().into_iter().try_for_each(|expr| self.expression(expr))?;
         self.set_calls(query)
     }
 
     /// Arguments come before their calls, and no part is looked at twice.
     pub(super) fn expression(&mut self, expr: &mut Expr) -> Result<()> {
+        if self.call_places.remove(&std::ptr::from_ref::<Expr>(expr)) {
+            let outer = std::mem::replace(&mut self.queries, Queries::None);
+            let inlined = self.expression(expr);
+            self.queries = outer;
+            return inlined;
+        }
         expr.children_mut().into_iter().try_for_each(|child| self.expression(child))?;
         match &mut expr.kind {
             ExprKind::Subquery(subquery) => self.query(&mut subquery.query)?,

@@ -1,10 +1,12 @@
 //! Users' functions and procedures. A call is bound by what the routine declares (`calls`), and that is what a definition
 //! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and `template` at their bodies.
+//! In the `call_places`, no body becomes a sub-query.
 //! A body with a role or a search path of its own is bound `inside` its routine, and gets a `seal` if that role may read more.
 //!
 //! Users' `operators` and `casts` become calls of their `support` functions. An aggregate is compiled into a `fold` when it is inlined,
 //! and an operator or a cast that applies to the `elements` of an array into a program.
 
+mod call_places;
 mod calls;
 mod casts;
 mod elements;
