@@ -5,7 +5,7 @@ use crate::plpgsql::body::{Body, Operation, Output, SlotType, Sql, Visible};
 use crate::plpgsql::site::{Meaning, Operand, Site, Wanted, parameter_type};
 use crate::plpgsql::{compile, failure};
 use binder::{Domains, Environment, RoutineBody, Visibility, bind_body, bind_query, bind_type};
-use catalog::{CatalogState, FunctionDef};
+use catalog::{CatalogState, FunctionDef, Gate};
 use ddl::routines::{self, plain_query};
 use functions::sequences::is_of_sequences;
 use proto::{Result, SqlState};
@@ -41,7 +41,9 @@ pub fn routine_body(
         _ if def.is_polymorphic() && routine.parameters.iter().any(|own| own.ty.innermost().1 > 1) => None,
         _ => {
             let types = routine.parameters.iter().map(|own| own.ty.clone()).collect::<Vec<_>>();
-            program(&*routines::called_with(Arc::clone(&def), &types)?, is_inside, environment)
+            program(&*routines::called_with(Arc::clone(&def), &types)?, is_inside, environment).filter(|body| {
+                catalog.allows(Gate::Handlers) || !matches!(body, RoutineBody::Program(own) if own.has_handlers())
+            })
         }
     };
     Ok(body.unwrap_or(RoutineBody::Statements))
@@ -112,7 +114,7 @@ fn bound_as(def: &FunctionDef, body: &Body, is_inside: bool, environment: &Envir
     }
     let mut lookups = Vec::new();
     let mut slots = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
-    let (mut steps, mut expressions, mut reads_clock) = (body.steps.clone(), Vec::new(), false);
+    let (mut steps, mut expressions, mut reads_clock) = (body.steps_without_savepoints(), Vec::new(), false);
     // The sites are in the order of their steps, so each variable has its type before it is used.
     for (at, step) in steps.iter_mut().enumerate() {
         if let Some((_, (written, visible, row))) = queries.iter().flatten().find(|(own, _)| *own == at) {
@@ -187,7 +189,8 @@ type Lookup = (usize, (Box<ast::SelectStmt>, Visible, usize));
 /// before the first branch.
 fn queries(body: &Body, is_inside: bool) -> Option<Option<Vec<Lookup>>> {
     let (mut lookups, mut has_query, mut has_branched) = (Vec::new(), false, false);
-    for (at, step) in body.steps.iter().enumerate() {
+    let steps = body.steps_without_savepoints();
+    for (at, step) in steps.iter().enumerate() {
         if let Step::Session(operation) = step {
             let Operation::Run { sql: Sql::Written { sql, visible, .. }, row: Some(row), strict: false } =
                 &body.operations[*operation]
@@ -200,6 +203,10 @@ fn queries(body: &Body, is_inside: bool) -> Option<Option<Vec<Lookup>>> {
             has_query = (is_inside || !has_branched).then_some(true)?;
         }
         has_branched |= !matches!(step, Step::Assign { .. } | Step::Session(_));
+    }
+    // The error of a query that is part of another could not be caught.
+    if has_query && steps.iter().any(|step| matches!(step, Step::Guard(_))) {
+        return None;
     }
     let counts_rows =
         body.sites.iter().any(|site| matches!(site.source, Operand::Slot(slot) if slot == body.row_count));

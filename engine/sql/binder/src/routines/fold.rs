@@ -132,9 +132,10 @@ fn is_row_of_table(ty: &PgType) -> bool {
     matches!(ty, PgType::Row(own) if own.is_of_relation())
 }
 
-/// Whether it calls the host, reads the clock or uses a sequence.
+/// Whether it calls the host, reads the clock or uses a sequence. Handlers count too, because the answer decides what a continuous
+/// aggregate stores, and must therefore be the same in each release.
 fn needs_session(program: &Program) -> bool {
-    let mut found = program.expressions.iter().any(|expr| Facts::of(expr).calls_host);
+    let mut found = program.has_handlers() || program.expressions.iter().any(|expr| Facts::of(expr).calls_host);
     for expr in &program.expressions {
         expr.visit(&mut |part| {
             found |= part.ty.innermost().0.is_object();

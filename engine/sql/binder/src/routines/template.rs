@@ -111,7 +111,13 @@ impl Inliner<'_> {
             RoutineBody::Program(written) => {
                 let (mut program, mut needs_host) = (Program::clone(&written), false);
                 for expr in &mut program.expressions {
-                    self.expression(expr)?;
+                    match self.expression(expr) {
+                        // The session reports the error when the call is reached, where a handler may catch it.
+                        Err(error) if written.has_handlers() && error.code != proto::SqlState::QUERY_CANCELED => {
+                            return Ok((Form::Session, 0));
+                        }
+                        inlined => inlined?,
+                    }
                     let facts = Facts::of(expr);
                     needs_host |= facts.calls_host || facts.has_query;
                 }
