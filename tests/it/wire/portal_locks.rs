@@ -37,6 +37,7 @@ async fn a_portal_locks_its_rows_as_they_are_sent() {
         "SELECT id FROM jobs ORDER BY id FOR UPDATE",
         "SELECT id FROM jobs WHERE n = 0 ORDER BY id LIMIT 9 FOR SHARE NOWAIT",
         FREE,
+        "SELECT id + (random() * 0)::int FROM (SELECT * FROM jobs) AS s ORDER BY id LIMIT (SELECT 9) FOR UPDATE",
         "SELECT id + 0 FROM jobs WHERE n = 0 ORDER BY id LIMIT 9 FOR UPDATE SKIP LOCKED",
     ];
     // The later rounds meet the statement cache.

@@ -55,7 +55,7 @@ pub use catalog::{Catalog, Domain, DomainTrace, PassedColumns, Relation, Relatio
 pub use collation::{bind_collation, bind_collation_of};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use domains::{bind_domain_check, constrain, relation_domains, unconstrained};
-pub use locking::{computed_outputs, with_addresses, with_lock_calls};
+pub use locking::{with_addresses, with_lock_calls};
 pub use policies::bind_policies;
 pub use query::{add_grouped_column, are_fields, bind_to_store};
 pub use routines::{

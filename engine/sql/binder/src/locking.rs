@@ -8,6 +8,8 @@
 //! so they narrow the locked rows as they do in PostgreSQL. With SKIP LOCKED or an offset, the limit comes after the calls.
 //! With SKIP LOCKED, so does the select list, and the inner query has no limit, since any number of its rows may be skipped.
 //!
+//! The session locks the rows of an outermost query by itself, so `write::locking` uses only the steps that make the inner query.
+//!
 //! A sub-query or a view with groups, DISTINCT or a set operation has no addresses, so locking it is refused.
 
 use crate::query::check_lockable;
@@ -19,7 +21,7 @@ use std::collections::HashSet;
 use tree::signatures::{resolve_operator, row_locking};
 use tree::{
     Body, Call, Case, Column, ColumnRef, Comparison, Computed, Constant, Expr, ExprKind, FromEntry, FromItem,
-    LockStrength, LockWait, Query, RelationName, Rows,
+    LockStrength, LockWait, Query, RelationName, RowLock, Rows, Volatility,
 };
 use types::PgType;
 
@@ -40,7 +42,7 @@ pub fn with_lock_calls<'a>(bound: &'a BoundQuery, environment: &Environment) -> 
     if !has_locks {
         return Ok(Cow::Borrowed(bound));
     }
-    let (mut locking, mut bound) = (Locking { environment, ids: Ids::after(&bound.query) }, bound.clone());
+    let (mut locking, mut bound) = (Locking::new(&bound.query, environment), bound.clone());
     let mut done = Ok(());
     bound.query.visit_queries_mut(&mut |query| {
         if done.is_ok() && !query.locks().is_empty() {
@@ -55,13 +57,17 @@ pub fn with_lock_calls<'a>(bound: &'a BoundQuery, environment: &Environment) -> 
 /// # Errors
 /// When a relation cannot be read.
 pub fn with_addresses(mut bound: BoundQuery, environment: &Environment) -> Result<BoundQuery> {
-    Locking { environment, ids: Ids::after(&bound.query) }.add_all_addresses(&mut bound.query)?;
+    Locking::new(&bound.query, environment).add_all_addresses(&mut bound.query)?;
     bound.origins.resize(bound.query.columns.len(), None);
     Ok(bound)
 }
 
-/// How many rows a query must give for its locks: its limit, its offset, and a guess of the rows that are `skipped`.
+/// How many rows a query must give for its locks: its limit, its offset, and a guess of the rows that are `skipped`. `None` if
+/// it has no limit, or the counts cannot be computed twice.
 pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, skipped: u16) -> Option<Expr> {
+    if limit.into_iter().chain(offset).any(|count| reads_rows(count) || count.volatility() == Volatility::Volatile) {
+        return None;
+    }
     let (mut known, mut unknown) = (i64::from(skipped), Vec::new());
     let is_given = |count: &&Expr| count.as_constant() != Some(&Constant::Null);
     for count in [limit.filter(is_given)?].into_iter().chain(offset.filter(is_given)) {
@@ -77,6 +83,12 @@ pub(crate) fn limit_before_locks(limit: Option<&Expr>, offset: Option<&Expr>, sk
     Some(unknown.into_iter().map(capped).fold(Expr::integer(PgType::Int8, known.min(COUNT_MAX)), sum))
 }
 
+fn reads_rows(count: &Expr) -> bool {
+    let mut reads_rows = false;
+    count.visit(&mut |part| reads_rows |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Subquery(_)));
+    reads_rows
+}
+
 /// Drivers pass the largest `bigint` for no limit, and the sum of the counts must not overflow.
 fn capped(count: Expr) -> Expr {
     let most = Expr::integer(PgType::Int8, COUNT_MAX);
@@ -85,110 +97,134 @@ fn capped(count: Expr) -> Expr {
     Expr::new(PgType::Int8, ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: Some(count) })))
 }
 
-/// The positions of those of the first `count` outputs that compute something, and that the sort does not need.
-pub fn computed_outputs(query: &Query, count: usize) -> Vec<usize> {
+/// The positions of those of the first `count` outputs that compute something from the sources, and that the sort does not need.
+pub(crate) fn computed_outputs(query: &Query, count: usize) -> Vec<usize> {
     let Body::Select(select) = &query.body else { return Vec::new() };
     let is_computed = |at: &usize| {
         let Computed { column, value } = &select.outputs[*at];
         !matches!(value.kind, ExprKind::Column(_) | ExprKind::Constant(_) | ExprKind::Parameter(_))
             && query.order_by.iter().all(|key| key.expr.uncollated().as_column() != Some(column.id))
     };
-    (0..count).filter(is_computed).collect()
+    (0..count).filter(|_| select.windows.is_empty() && select.sets.is_empty()).filter(is_computed).collect()
 }
 
-/// For each output that only reads a column, that column.
-fn read_columns(query: &Query) -> Vec<Option<ColumnRef>> {
-    let Body::Select(select) = &query.body else { return Vec::new() };
-    select.outputs.iter().map(|output| output.value.as_column()).collect()
+/// The select list of a query, of which some outputs are computed only for the rows that get locked.
+pub(crate) struct SelectList {
+    names: Vec<String>,
+    /// With their positions.
+    postponed: Vec<(usize, Expr)>,
+    /// For each output that the query has now, the column that it passes on, if it only does that.
+    read: Vec<Option<ColumnRef>>,
 }
 
-struct Locking<'a> {
+pub(crate) struct Locking<'a> {
     environment: &'a Environment<'a>,
-    ids: Ids,
+    pub ids: Ids,
 }
 
-impl Locking<'_> {
+impl<'a> Locking<'a> {
+    pub fn new(statement: &Query, environment: &'a Environment<'a>) -> Locking<'a> {
+        Locking { environment, ids: Ids::after(statement) }
+    }
+
     fn rewrite(&mut self, query: &mut Query) -> Result<()> {
-        let Body::Select(select) = &mut query.body else { return Ok(()) };
-        let (locks, shown) = (std::mem::take(&mut select.locks), query.columns.clone());
-        let mut modes = Vec::new();
-        for lock in locks {
-            let address = self.addresses(query.sources_mut().swap_remove(lock.source))?;
-            modes.extend(std::iter::repeat_n(lock, address.len() / ADDRESS_COLUMNS_COUNT));
-            self.add_outputs(query, &address);
-        }
-        if modes.is_empty() {
+        let shown_count = query.columns.len();
+        let locks = self.take_locks(query)?;
+        if locks.is_empty() {
             return Ok(());
         }
         let mut rows = std::mem::replace(query, Query::new(Body::Values(Vec::new()), Vec::new()));
         let (with, mut limit, mut offset) = (std::mem::take(&mut rows.with), None, None);
-        let skips = modes.iter().any(|lock| lock.wait == LockWait::Skip);
-        // A limit that reads rows does not stop the filter below it at once, which would lock too many.
-        let mut reads_rows = rows.with_ties;
-        for count in rows.limit.iter().chain(&rows.offset) {
-            count.visit(&mut |part| reads_rows |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Subquery(_)));
-        }
-        // The filter of SKIP LOCKED is an exception, because it passes on each row at once.
-        if (skips && !rows.with_ties) || (rows.offset.is_some() && !reads_rows) {
+        let skips = locks.iter().any(|lock| lock.wait == LockWait::Skip);
+        // A limit that reads rows does not stop the filter below it at once, which would lock too many. The filter of SKIP LOCKED
+        // is an exception, because it passes on each row at once.
+        let stops_late = rows.limit.iter().chain(&rows.offset).any(reads_rows);
+        if !rows.with_ties && (skips || (rows.offset.is_some() && !stops_late)) {
             (limit, offset) = (rows.limit.take(), rows.offset.take());
             rows.limit = limit_before_locks(limit.as_ref(), offset.as_ref(), 0).filter(|_| !skips);
         }
-        let postponed = if skips { self.take_select_list(&mut rows, shown.len()) } else { Vec::new() };
-        let read = read_columns(&rows);
+        let postponed = if skips { computed_outputs(&rows, shown_count) } else { Vec::new() };
+        let list = self.take_select_list(&mut rows, shown_count, &postponed);
         let mut barrier = self.ids.filtered(rows, None);
         if let Body::Select(select) = &mut barrier.body {
             select.is_barrier = true;
         }
         let columns = barrier.columns.iter().map(|column| self.ids.column_like(column)).collect::<Vec<_>>();
-        let (values, addresses) = columns.split_at(shown.len());
-        let calls = addresses.chunks(ADDRESS_COLUMNS_COUNT).zip(modes).map(|(address, lock)| {
+        let calls = columns[shown_count..].chunks(ADDRESS_COLUMNS_COUNT).zip(locks).map(|(address, lock)| {
             let is_shared = Expr::boolean(lock.strength == LockStrength::Share);
             let args = address.iter().map(Column::read).chain([is_shared]).collect();
             Expr::condition(ExprKind::Call(Call { function: row_locking(lock.wait).into(), args, variadic: false }))
         });
-        let (filter, mut values) = (Expr::all(calls.collect()), values.iter().map(Column::read).collect::<Vec<_>>());
-        let ids = read.into_iter().zip(&columns).filter_map(|(own, column)| Some((own?, column.id))).collect();
-        for (at, mut value) in postponed {
-            value.renumber_reads(&ids);
-            values[at] = value;
-        }
-        let source = FromEntry { name: "locked".to_owned(), rows: Rows::Query(barrier), columns, presence: None };
-        let mut locked = self.ids.select(values, Some(FromItem::Source(Box::new(source))), Some(filter));
-        if let Body::Select(select) = &mut locked.body {
-            for ((output, column), own) in select.outputs.iter_mut().zip(&mut locked.columns).zip(shown) {
-                output.column.name.clone_from(&own.name);
-                column.name = own.name;
-            }
-        }
+        let filter = Expr::all(calls.collect());
+        let locked = self.select_over(list, Rows::Query(barrier), columns, Some(filter));
         *query = Query { with, limit, offset, ..locked };
         Ok(())
     }
 
-    /// Takes the computed ones of the first `count` outputs out of the query, which gives the columns that they read instead. Returns
-    /// them with their positions.
-    fn take_select_list(&mut self, query: &mut Query, count: usize) -> Vec<(usize, Expr)> {
+    /// Takes the locks out of the query, which gives the addresses of their rows instead. Returns the lock of each address.
+    pub fn take_locks(&mut self, query: &mut Query) -> Result<Vec<RowLock>> {
+        let Body::Select(select) = &mut query.body else { return Ok(Vec::new()) };
+        let mut locks = Vec::new();
+        for lock in std::mem::take(&mut select.locks) {
+            let address = self.addresses(query.sources_mut().swap_remove(lock.source))?;
+            locks.extend(std::iter::repeat_n(lock, address.len() / ADDRESS_COLUMNS_COUNT));
+            self.add_outputs(query, &address);
+        }
+        Ok(locks)
+    }
+
+    /// Takes the outputs at these positions out of the query. It gives NULLs in their places, and then the columns that they read.
+    pub fn take_select_list(&mut self, query: &mut Query, shown_count: usize, positions: &[usize]) -> SelectList {
+        let names = query.columns[..shown_count].iter().map(|column| column.name.clone()).collect();
         let sources = query.sources();
         let own = sources.iter().flat_map(|source| source.columns.iter().map(|it| it.id).chain(source.presence));
-        let (mut own, positions) = (own.collect::<HashSet<_>>(), computed_outputs(query, count));
-        let Body::Select(select) = &mut query.body else { return Vec::new() };
-        let (mut taken, mut read) = (Vec::new(), Vec::new());
-        for at in positions {
-            let null = Expr::new(select.outputs[at].value.ty.clone(), ExprKind::Constant(Constant::Null));
-            let value = std::mem::replace(&mut select.outputs[at].value, null);
-            value.visit(&mut |part| {
-                let id = part.as_column().filter(|id| own.remove(id));
-                read.extend(id.map(|id| Column { id, name: "value".to_owned(), ty: part.ty.clone() }));
-            });
-            taken.push((at, value));
+        let (mut own, mut postponed, mut needed) = (own.collect::<HashSet<_>>(), Vec::new(), Vec::new());
+        if let Body::Select(select) = &mut query.body {
+            for &at in positions {
+                let null = Expr::new(PgType::Bool, ExprKind::Constant(Constant::Null));
+                let value = std::mem::replace(&mut select.outputs[at].value, null);
+                (select.outputs[at].column.ty, query.columns[at].ty) = (PgType::Bool, PgType::Bool);
+                value.visit(&mut |part| {
+                    let id = part.as_column().filter(|id| own.remove(id));
+                    needed.extend(id.map(|id| Column { id, name: "value".to_owned(), ty: part.ty.clone() }));
+                });
+                postponed.push((at, value));
+            }
         }
-        self.add_outputs(query, &read);
-        taken
+        self.add_outputs(query, &needed);
+        let mut read = Vec::new();
+        if let Body::Select(select) = &query.body {
+            read.extend(select.outputs[..query.columns.len()].iter().map(|output| output.value.as_column()));
+        }
+        SelectList { names, postponed, read }
+    }
+
+    /// The query that computes the select list from `rows`. Their `columns` begin with those of the query that it was taken from.
+    pub fn select_over(&mut self, list: SelectList, rows: Rows, columns: Vec<Column>, filter: Option<Expr>) -> Query {
+        let mut values = columns[..list.names.len()].iter().map(Column::read).collect::<Vec<_>>();
+        let ids = list.read.into_iter().zip(&columns).filter_map(|(own, column)| Some((own?, column.id))).collect();
+        for (at, mut value) in list.postponed {
+            value.renumber_reads(&ids);
+            values[at] = value;
+        }
+        let source = FromEntry { name: "locked".to_owned(), rows, columns, presence: None };
+        let mut query = self.ids.select(values, Some(FromItem::Source(Box::new(source))), filter);
+        if let Body::Select(select) = &mut query.body {
+            for ((output, column), name) in select.outputs.iter_mut().zip(&mut query.columns).zip(list.names) {
+                output.column.name.clone_from(&name);
+                column.name = name;
+            }
+        }
+        query
     }
 
     /// Gives the source further columns with the addresses of its rows, and returns them. It may have them already.
     fn addresses(&mut self, source: &mut FromEntry) -> Result<Vec<Column>> {
         let (position, count) = match &mut source.rows {
             Rows::Query(query) => (source.columns.len(), self.add_all_addresses(query)?),
+            Rows::Relation(RelationName::Target(_)) => {
+                return Ok(source.columns[source.columns.len() - ADDRESS_COLUMNS_COUNT..].to_vec());
+            }
             Rows::Relation(name) => {
                 let (name, system_count) = match name {
                     RelationName::WithCtid(table) => (&mut **table, SYSTEM_COLUMNS_COUNT),

@@ -1,16 +1,17 @@
 //! Row locks that a plan takes as it runs: those in a WITH, a sub-query, a view or a statement that writes. The binder makes calls
-//! of the session out of them. This module answers them.
+//! of the session out of them. This module hands their rows to `row_locks`.
 //!
 //! A row that has changed since the plan read it fails the call with `40001`, and the statement runs again (`state::Start`).
 
-use super::row_locks::{found_addresses, lock_rows, unless_held};
+use super::row_locks::{Lock, RowLocker, internal};
 use crate::scope::relations::StatementRelations;
 use crate::state::TransactionState;
-use arrow::array::{AsArray, BooleanArray};
+use arrow::array::{AsArray, BooleanArray, RecordBatch};
 use cluster::locks::Mode;
-use definitions::TableDef;
-use proto::{Error, ReplicaId, Result, SqlState, WriteKind};
+use planner::target::ADDRESS;
+use proto::{Result, WriteKind};
 use semantics::host::{Answer, HostCall};
+use std::collections::HashSet;
 use std::sync::Arc;
 use tree::LockWait;
 
@@ -37,43 +38,25 @@ pub async fn lock_tables(txn: &mut TransactionState, relations: &StatementRelati
     Ok(())
 }
 
-/// Locks the rows of a call, which are all of one table. With SKIP LOCKED there is one row.
+/// Locks the rows of a call, and tells for each whether it is to be shown.
 ///
 /// # Errors
-/// As [`lock_rows`].
+/// As [`RowLocker::lock`].
 pub async fn answer(
     txn: &mut TransactionState,
     relations: &StatementRelations,
     call: &HostCall,
     wait: LockWait,
 ) -> Result<Answer> {
-    let columns = call.arguments.iter().map(|(values, _)| Arc::clone(values)).collect::<Vec<_>>();
-    let rows = found_addresses(&columns)?;
-    let mut is_shown = true;
-    if rows.len() > 0 {
-        let is_shared = columns.last().is_some_and(|is_shared| is_shared.as_boolean().value(0));
-        let kind = if is_shared { WriteKind::Share } else { WriteKind::Lock };
-        let table = table_of(relations, rows.get(0).0)?;
-        if wait == LockWait::Skip {
-            let before = txn.handle().lock().await.savepoint().await?;
-            let attempt = lock_rows(txn, &table, &rows, kind, true).await;
-            is_shown = unless_held(txn, before, attempt).await?;
-        } else {
-            lock_rows(txn, &table, &rows, kind, wait == LockWait::Fail).await?;
-        }
+    let columns = call.arguments.iter().map(|(values, _)| ("", Arc::clone(values))).collect::<Vec<_>>();
+    let rows = RecordBatch::try_from_iter(columns).map_err(internal)?;
+    let kind = if rows.column(ADDRESS.len()).as_boolean().value(0) { WriteKind::Share } else { WriteKind::Lock };
+    let (locks, tables) = ([Lock { position: 0, kind, wait }], relations.locked.lock().tables.clone());
+    let mut locker = RowLocker::new(&locks, &tables, HashSet::new());
+    let (chosen, _) = locker.choose(txn, &rows, call.rows_count, None).await?;
+    let mut shown = vec![false; call.rows_count];
+    for row in locker.lock(txn, &rows, chosen).await? {
+        shown[row as usize] = true;
     }
-    let shown = BooleanArray::from(vec![is_shown; call.rows_count]);
-    Ok(Answer { columns: vec![Arc::new(shown)], counts: vec![1; call.rows_count] })
-}
-
-/// The locked table that has this replica.
-fn table_of(relations: &StatementRelations, replica: i64) -> Result<Arc<TableDef>> {
-    let tables = relations.locked.lock().tables.clone();
-    let chunk = u32::try_from(replica).ok().and_then(|id| relations.catalog.chunk_of_replica(ReplicaId(id)));
-    let has_replica = |table: &&Arc<TableDef>| {
-        tables.iter().all(|other| other.id == table.id)
-            || chunk.is_some_and(|chunk| relations.catalog.is_within(chunk.table, table.id))
-    };
-    let moved = || Error::new(SqlState::SERIALIZATION_FAILURE, "a row to be locked was moved to another replica");
-    tables.iter().find(has_replica).cloned().ok_or_else(moved)
+    Ok(Answer { columns: vec![Arc::new(BooleanArray::from(shown))], counts: vec![1; call.rows_count] })
 }

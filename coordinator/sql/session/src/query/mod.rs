@@ -1,20 +1,22 @@
 //! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
 //!
-//! `calls` answers what its plan asks of the session. `locking` and `lock_calls` are the two ways to its `row_locks`, and `locked_keys`
-//! keeps referring rows out. `cursor_locks` takes the locks of cursors, whose `known_rows` survive another run of the query.
-//! `portal_locks` uses them for a row limit of the protocol. `candidates` locks as many rows as they or SKIP LOCKED want.
-//! `endpoints` lets a client fetch the result from the nodes. `changes` reads a slot's window.
+//! `calls` answers what its plan asks of the session. `endpoints` lets a client fetch the result from the nodes. `changes` reads a
+//! slot's window.
+//!
+//! `row_locks` is the one step that locks rows. A plan calls it for a subquery's rows (`lock_calls`). The rows of an outermost query
+//! (`locking_plan`) wait in `pending_rows` until a statement (`locking`), a cursor (`cursor_locks`) or a portal (`portal_locks`)
+//! fetches them. `locked_keys` then keeps referring rows out, and `known_rows` lets a cursor survive another run of its query.
 
 pub mod calls;
-mod candidates;
 pub mod changes;
 pub mod cursor_locks;
 pub mod endpoints;
 mod known_rows;
 mod lock_calls;
-mod lock_guesses;
 mod locked_keys;
 pub mod locking;
+mod locking_plan;
+mod pending_rows;
 pub mod portal_locks;
 mod row_locks;
 
@@ -28,6 +30,7 @@ use calls::{answering, served};
 use catalog::{CatalogState, Relation as Found};
 use cluster::{Reads, Snapshot};
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
 use endpoints::DirectRows;
 use futures::{StreamExt, TryStreamExt, stream};
 use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContext, TextForm};
@@ -42,7 +45,8 @@ use write::{LocalRelations, QueryPlan};
 /// # Errors
 /// What PostgreSQL reports when it analyses a query.
 pub async fn prepare(session: &mut Session, statement: &Statement, declared: &[Option<PgType>]) -> Result<QueryPlan> {
-    prepared(session, &LocalRelations::default(), |engine, context| engine.prepare(statement, declared, context)).await
+    let prepare = |engine: &Engine, context: &QueryContext| engine.prepare(statement, declared, context);
+    Ok(prepared(session, &LocalRelations::default(), prepare).await?.0)
 }
 
 /// A query that is no statement of its own.
@@ -54,7 +58,18 @@ pub async fn prepare_bindable(
     query: Arc<dyn Bindable>,
     own: &LocalRelations,
 ) -> Result<QueryPlan> {
-    prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await
+    Ok(prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await?.0)
+}
+
+/// As [`prepare_bindable`], and the tables whose rows the query locks through views and subqueries.
+async fn prepare_locking(
+    session: &mut Session,
+    query: Arc<dyn Bindable>,
+    own: &LocalRelations,
+) -> Result<(QueryPlan, Vec<Arc<TableDef>>)> {
+    let (plan, relations) = prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await?;
+    let tables = relations.locked.lock().tables.clone();
+    Ok((plan, tables))
 }
 
 /// Checks the query of a view without running it.
@@ -73,14 +88,14 @@ async fn prepared(
     session: &mut Session,
     own: &LocalRelations,
     prepare: impl FnOnce(&Engine, &QueryContext) -> Result<Prepared>,
-) -> Result<QueryPlan> {
+) -> Result<(QueryPlan, Arc<StatementRelations>)> {
     let (context, relations) = context(session, own).await?;
     let prepared = prepare(&session.server.engine, &context);
     stop_if_interrupted().await;
     let prepared = prepared?;
     relations.check_readable(session.txn.current_user())?;
     let columns = prepared.columns().iter().map(|column| output_column(&relations.catalog, column)).collect();
-    Ok(QueryPlan { prepared, columns })
+    Ok((QueryPlan { prepared, columns }, relations))
 }
 
 fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> OutputColumn {

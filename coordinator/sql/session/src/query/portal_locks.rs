@@ -6,7 +6,7 @@ use super::locking::{self, LockingPlan};
 use crate::session::Session;
 use crate::state::Opened;
 use datafusion::scalar::ScalarValue;
-use proto::{Error, Result};
+use proto::Result;
 use service::{Outcome, OutputColumn, Prepared, Statement, Unlocked};
 use std::sync::Arc;
 use syntax::ast::SelectStmt;
@@ -43,18 +43,19 @@ pub async fn run(
     params: &[ScalarValue],
     rows_max: u64,
 ) -> Result<Option<(Outcome, Option<Unlocked>)>> {
-    if cursor_locks::is_limited_to(query, rows_max) || plan.is_some_and(|plan| !plan.query.prepared.may_repeat()) {
+    if cursor_locks::is_limited_to(query, rows_max) {
         return Ok(None);
     }
-    if let Some(plan) = plan
-        && let Some(rows) = locking::locked_within(session, query, plan, params, rows_max).await?
+    if let Some(plan) = plan.filter(|plan| plan.query.prepared.may_repeat())
+        && let Some(outcome) = locking::run_within(session, query, plan, params, rows_max).await?
     {
-        return Ok(Some((locking::shown(plan.columns().into(), rows.batches().into_stream()), None)));
+        return Ok(Some((outcome, None)));
     }
     let opened = cursor_locks::open(session, query, prepared.params.to_vec(), &Arc::default(), params).await?;
     let Some(Opened { columns, stream, unlocked: Some(unlocked), .. }) = opened else { return Ok(None) };
+    // The statement's own plan gives the columns that the client was told, or the error that they have changed.
     if !OutputColumn::are_alike(prepared.columns.as_deref().unwrap_or_default(), &columns) {
-        return Err(Error::result_changed());
+        return Ok(None);
     }
     let unlocked = cursor_locks::lock_until(session, unlocked, rows_max).await?;
     Ok(Some((locking::shown(columns, stream), unlocked)))

@@ -117,6 +117,9 @@ impl Session {
         if self.txn.block.state == BlockState::Open && self.txn.open.is_some() && self.txn.cluster.has_ended() {
             return Err(lease_lost());
         }
+        if !self.cursors.is_empty() {
+            Box::pin(cursor_locks::lock_rest(self, |cursor| cursor.holdable)).await?;
+        }
         write::run_deferred_triggers(self, true).await?;
         temporary::run_on_commit(&mut self.txn).await?;
         write::run_deferred_checks(self, true).await?;
@@ -208,7 +211,7 @@ impl Session {
     /// `2D000` where the transaction is not the procedure's own; those of the commit.
     pub async fn end_within_procedure(&mut self, ending: Ending, chain: bool) -> Result<()> {
         self.nesting.check_may_end(&self.txn.block, ending)?;
-        cursor_locks::finish_loops(self).await?;
+        cursor_locks::lock_rest(self, |cursor| cursor.opener == Opener::Loop).await?;
         self.cursors.hold(|cursor| cursor.opener == Opener::Loop, &self.txn.engine()).await?;
         let (depth, characteristics) = (self.nesting.procedures_depth, self.txn.block.characteristics);
         // Deferred triggers run now.

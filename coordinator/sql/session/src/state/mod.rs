@@ -28,7 +28,7 @@ mod transaction;
 
 pub use autocommit::Autocommit;
 pub use client::Client;
-pub use cursors::sources::{Address, Extent, Opened, ROWS, Scan, Sources, address_at, values_at};
+pub use cursors::sources::{Address, Opened, ROWS, Scan, Sources, address_at, values_at};
 pub use cursors::{Cursors, Declared, Opener};
 pub use login::{check_role_limit, log_in, variables_after_login};
 pub use nesting::with_parts::WithParts;

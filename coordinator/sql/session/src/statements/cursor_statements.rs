@@ -67,15 +67,8 @@ async fn start(
     params: &[ScalarValue],
 ) -> Result<Opened> {
     let (query, variables) = (&declare.query, Arc::default());
-    if !declare.hold
-        && declare.scroll != Some(true)
-        && let Some(opened) = Box::pin(cursor_locks::open(session, query, plan.params(), &variables, params)).await?
-    {
+    if let Some(opened) = Box::pin(cursor_locks::open(session, query, plan.params(), &variables, params)).await? {
         return Ok(opened);
-    }
-    if let Some(locked) = Box::pin(cursor_locks::open_locked(session, query, plan.params(), &variables, params)).await?
-    {
-        return Ok(locked);
     }
     let (columns, stream) = query::rows(session, plan, params).await?;
     let sources = Sources::of_unlocked(&*session.txn.catalog().await, query, &columns);

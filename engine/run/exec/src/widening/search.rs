@@ -4,7 +4,6 @@
 //! |---|---|---|
 //! | `WideningExec` | The time slices of a scan, or the rows of a sort | Its `Enough` holds |
 //! | A batch of subqueries for the nearest rows | The width of an open range | Nearly all outer rows have their rows |
-//! | An outermost `SKIP LOCKED` | The rows that may be skipped | The session has locked its rows, or there are no more |
 
 use futures::future::ready;
 use futures::stream::BoxStream;

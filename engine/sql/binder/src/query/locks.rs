@@ -25,7 +25,7 @@ impl Binder<'_> {
 ///
 /// # Errors
 /// `0A000` for a query whose rows are not rows of tables; `42P01` for a name that is not in the FROM.
-pub(crate) fn row_locks(query: &Query, clauses: &[LockingClause]) -> Result<Vec<RowLock>> {
+fn row_locks(query: &Query, clauses: &[LockingClause]) -> Result<Vec<RowLock>> {
     let sources = query.sources();
     for (clause, name) in
         clauses.iter().flat_map(|clause| clause.relations.iter().map(move |name| (clause, &name.last().value)))

@@ -29,7 +29,7 @@ use types::PgType;
 
 pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
-pub(crate) use locks::{check_lockable, row_locks};
+pub(crate) use locks::check_lockable;
 pub use returned::are_fields;
 pub use stored_rows::bind_to_store;
 pub(crate) use with::{NamedQuery, in_order_of_use, mentions};

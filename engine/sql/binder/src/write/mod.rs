@@ -24,7 +24,7 @@ mod with;
 
 pub use assign::is_default;
 pub use copy::bind_copy_condition;
-pub use locking::{BoundLocking, RowsCount, bind_locking};
+pub use locking::{BoundLocking, OverRows, RowsCount, bind_locking};
 pub use set::bind_assignment;
 pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
 pub use to_store::store_statement;

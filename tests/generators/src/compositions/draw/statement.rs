@@ -114,13 +114,13 @@ impl Draw<'_> {
         steps
     }
 
-    /// A cursor, and the steps that advance it. PostgreSQL locks only the rows that it has passed. The query's `LIMIT` is a constant, and it
-    /// calls no function, because the manual says that other cursors may lock all its rows at once.
+    /// A cursor, and the steps that advance it. PostgreSQL locks only the rows that it has passed.
     fn fetching(&self, Source { from, row, .. }: &Source, lock: &str) -> Vec<Step> {
         let Row { k, n, s, v } = row;
         let filter = self.maybe(40, || format!(" WHERE {} IS NOT NULL", self.dice.pick(&[n, s, v])));
         let order = format!("{}{}, {k}", self.dice.pick(&[k, n, s, v]), self.dice.pick(&["", " DESC"]));
-        let limit = self.maybe(40, || format!(" LIMIT {}", self.dice.pick(&["0", "1", "2", "3", "20", "ALL"])));
+        let limit =
+            self.maybe(40, || format!(" LIMIT {}", self.dice.pick(&["0", "1", "2", "(SELECT 3)", "20", "ALL"])));
         let offset = self.maybe(25, || format!(" OFFSET {}", self.dice.pick(&["0", "1", "3"])));
         let query = format!("SELECT {k}, {v} FROM {from}{filter} ORDER BY {order}{limit}{offset}{lock}");
         let mut steps = vec![Step::new(&format!("DECLARE c CURSOR FOR {query}"))];

@@ -192,9 +192,7 @@ impl Cursors {
             return Err(Error::unsupported(what).hint("Cast the column to text in the cursor's query."));
         }
         let stream = match direction {
-            FetchDirection::Forward(u64::MAX) if cursor.scroll.is_none() && !cursor.sources.is_affected() => {
-                cursor.all()
-            }
+            FetchDirection::Forward(u64::MAX) if cursor.scroll.is_none() => cursor.all(),
             direction => futures::stream::iter(cursor.reach(direction).await?.into_iter().map(Ok)).boxed(),
         };
         let shown = (0..columns.len()).collect::<Vec<_>>();
@@ -360,8 +358,7 @@ impl Cursor {
 
     async fn reach(&mut self, direction: FetchDirection) -> Result<Vec<RecordBatch>> {
         if let Some(scroll) = &mut self.scroll {
-            let rows = scroll.go(direction).await.inspect_err(|_| self.failed = true)?;
-            return self.sources.check_unchanged(&rows).await.map(|()| rows).inspect_err(|_| self.failed = true);
+            return scroll.go(direction).await.inspect_err(|_| self.failed = true);
         }
         match direction {
             // PostgreSQL steps back to fetch a row again, which it cannot do with locks.
@@ -425,15 +422,7 @@ impl Cursor {
                 (self.current, self.has_ended) = (None, true);
                 break;
             };
-            let mut taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
-            if taken > 0 && self.sources.is_affected() {
-                if self.sources.skips_first(&batch).await.inspect_err(|_| self.failed = true)? {
-                    // The trail would bring the row back.
-                    (self.rest, self.trail) = (Some(batch.slice(1, batch.num_rows() - 1)), None);
-                    continue;
-                }
-                taken = 1;
-            }
+            let taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
             if taken < batch.num_rows() {
                 self.rest = Some(batch.slice(taken, batch.num_rows() - taken));
             }

@@ -1,5 +1,5 @@
-//! How the rows of a cursor relate to tables: which row WHERE CURRENT OF means, and what later writes of the same transaction do
-//! to rows that have not been fetched yet.
+//! How the rows of a cursor relate to tables: which row WHERE CURRENT OF means, and whether its functions have missed later
+//! writes of the same transaction.
 //!
 //! A row is known by its *identity*: the values of its primary key, or else of all its columns. A cursor that locks its rows carries
 //! their identities and addresses after its own columns. Any other reads nothing extra, so its select list must have the identity.
@@ -14,7 +14,6 @@ use functions::error::to_error;
 use gateway::{Watch, Watched};
 use planner::{Engine, Memory};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
-use resources::Spool;
 use service::{Notice, OutputColumn, RowStream, Unlocked};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -38,23 +37,10 @@ pub struct Opened {
     pub unlocked: Option<Unlocked>,
 }
 
-/// Which of its query's rows a locking cursor has read.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Extent {
-    All,
-    /// Those of its LIMIT and OFFSET, and it will read no others.
-    Limited,
-    /// Those of one run. It may meet others when it runs its query again.
-    Provisional,
-}
-
 #[derive(Default)]
 pub struct Sources {
     scans: Vec<Scan>,
-    /// Of the rows that the cursor has locked.
-    locked: Option<Arc<Watch>>,
-    /// It has a LIMIT or an OFFSET, so another row would take the place of one that is skipped.
-    is_limited: bool,
+    locks_rows: bool,
     /// Of the tables that its volatile functions have read.
     volatile_reads: Option<Arc<Watch>>,
     /// The identities that WHERE CURRENT OF has given to rows, by table and position in the cursor. The last is the newest.
@@ -65,6 +51,7 @@ pub struct Sources {
 }
 
 /// A table of which each row of the cursor shows one row.
+#[derive(Clone)]
 pub struct Scan {
     pub table: TableId,
     /// Where the cursor's rows have the table's columns.
@@ -101,27 +88,8 @@ impl Scan {
 }
 
 impl Sources {
-    pub async fn of_locked(
-        txn: &mut TransactionState,
-        extent: Extent,
-        scans: Vec<Scan>,
-        locked: &Spool,
-    ) -> Result<Sources> {
-        let memory = txn.engine().memory(ROWS);
-        // The watch has each in a map, and may have it in its list of changes.
-        memory.grow(3 * size_of::<Watched>() * scans.len() * locked.rows_count())?;
-        let (mut addresses, mut batches) = (Vec::new(), locked.batches());
-        while let Some(rows) = batches.next().await? {
-            scans.iter().for_each(|scan| {
-                addresses.extend((0..rows.num_rows()).filter_map(|row| scan.address(&rows, row)).map(Watched::Row))
-            });
-        }
-        if extent == Extent::Provisional {
-            let catalog = txn.catalog().await;
-            addresses.extend(scans.iter().flat_map(|scan| Watched::of_read(&catalog, scan.table)));
-        }
-        let (locked, is_limited) = (Some(txn.handle().lock().await.watch(addresses)), extent == Extent::Limited);
-        Ok(Sources { scans, locked, is_limited, memory: Some(memory), ..Sources::default() })
+    pub fn of_locked(scans: Vec<Scan>) -> Sources {
+        Sources { scans, locks_rows: true, ..Sources::default() }
     }
 
     /// Of a query that locks nothing, and has these columns.
@@ -152,74 +120,7 @@ impl Sources {
     }
 
     pub fn locks_rows(&self) -> bool {
-        self.locked.is_some()
-    }
-
-    /// Whether later writes may concern the rows that have not been fetched.
-    pub fn is_affected(&self) -> bool {
-        self.locked.iter().any(|watch| watch.has_changes())
-    }
-
-    /// Whether the transaction has updated or deleted the row.
-    pub async fn is_superseded(&self, rows: &RecordBatch, row: usize) -> Result<bool> {
-        for scan in &self.scans {
-            if let (Some(watch), Some(address)) = (&self.locked, scan.address(rows, row))
-                && watch.removed_in(address).await?.is_some()
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Whether it has done so at the address that the cursor has read. This asks no node.
-    pub fn is_removed_in_place(&self, rows: &RecordBatch, row: usize) -> bool {
-        let mut addresses = self.scans.iter().filter_map(|scan| scan.address(rows, row));
-        self.locked.as_ref().is_some_and(|watch| addresses.any(|address| watch.removed_in_place(address).is_some()))
-    }
-
-    /// The rows that are superseded for an `earlier` run of the query are so for this new one. See [`Watch::inherit`].
-    pub async fn inherit(
-        &self,
-        earlier: &Sources,
-        formerly: &HashMap<Address, Address>,
-        is_partial: bool,
-    ) -> Result<()> {
-        match (&self.locked, &earlier.locked) {
-            (Some(watch), Some(earlier)) => watch.inherit(earlier, formerly, is_partial).await,
-            _ => Ok(()),
-        }
-    }
-
-    /// Whether the cursor has read the row's locked tables at these very addresses.
-    pub fn has_read(&self, rows: &RecordBatch, row: usize) -> bool {
-        let mut addresses = self.scans.iter().filter_map(|scan| scan.address(rows, row));
-        self.locked.as_ref().is_some_and(|watch| addresses.all(|address| watch.contains(Watched::Row(address))))
-    }
-
-    /// Whether the first of the rows is to be skipped, because it is superseded.
-    pub async fn skips_first(&self, rows: &RecordBatch) -> Result<bool> {
-        let is_superseded = self.is_superseded(rows, 0).await?;
-        if is_superseded && self.is_limited {
-            Err(cannot_skip("has locked all rows of its LIMIT or OFFSET"))
-        } else {
-            Ok(is_superseded)
-        }
-    }
-
-    /// A cursor that scrolls has numbered its rows, so it can skip none.
-    pub async fn check_unchanged(&self, batches: &[RecordBatch]) -> Result<()> {
-        if !self.is_affected() {
-            return Ok(());
-        }
-        for rows in batches {
-            for row in 0..rows.num_rows() {
-                if self.is_superseded(rows, row).await? {
-                    return Err(cannot_skip("scrolls"));
-                }
-            }
-        }
-        Ok(())
+        self.locks_rows
     }
 
     /// PostgreSQL would call volatile functions only now, so they would see later writes. It is no error, because a loop that
@@ -229,11 +130,6 @@ impl Sources {
         let message = format!("the VOLATILE functions of cursor \"{name}\" do not see writes made since it was opened");
         let hint = "Call the function after FETCH if it must see them. Otherwise declare it STABLE.";
         Some(Notice::warning(SqlState::WARNING, message).hint(hint))
-    }
-
-    /// Those of all locked tables within one row.
-    pub fn addresses(&self, rows: &RecordBatch, row: usize) -> Vec<Option<Address>> {
-        self.scans.iter().map(|scan| scan.address(rows, row)).collect()
     }
 
     /// Of the table's row within a row of the cursor, if it is locked.
@@ -313,11 +209,6 @@ impl Sources {
             .iter_mut()
             .for_each(|scan| scan.updated_in = scan.updated_in.filter(|generation| is_alive(*generation)));
     }
-}
-
-fn cannot_skip(reason: &str) -> Error {
-    Error::unsupported(format!("fetching a row that the transaction has changed from a locking cursor that {reason}"))
-        .hint("Fetch the row before you change it, or declare the cursor without FOR UPDATE.")
 }
 
 fn is_simple_scan(query: &SelectStmt) -> bool {
