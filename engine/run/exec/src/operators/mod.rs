@@ -5,7 +5,8 @@
 //! operator relies on that order.
 //!
 //! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
-//! spills or searches ranges, and `recursion` compares rows by their keys. A scan for the first rows of an order reads `best_first`.
+//! spills or searches ranges, and a `recursion` compares rows by their keys or runs small steps without operators.
+//! A scan for the first rows of an order reads `best_first`.
 //!
 //! They share the hash tables of `grouping`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
 //! In their `expressions`, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
@@ -167,7 +168,7 @@ pub fn runnable(plan: Plan, shortcuts: Shortcuts) -> Result<Plan> {
                 Some(SubstituteExec::plan(node, Arc::clone(aggregate.input()), own))
             }
             Some(_) => substitute(node, shortcuts)?,
-            None if let Some(own) = recursion::KeyedRecursionExec::in_place_of(node) => Some(own),
+            None if let Some(own) = recursion::RecursionExec::in_place_of(node, shortcuts) => Some(own),
             None => SpillingJoinExec::in_place_of(node, shortcuts),
         })
     })?;

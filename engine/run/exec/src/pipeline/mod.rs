@@ -5,15 +5,20 @@
 //! It is for few rows. A run that meets more, takes long or fails is given up, and the fragment's operators repeat it. So they alone
 //! report errors. A run that cannot stay in place, as for a page that is not cached, is repeated as a pipeline on a query thread.
 //!
+//! The same steps run the `recursion` of a query that reads no table.
+//!
 //! Invariants
 //! - A pipeline never changes. All that a run learns is in its `Run` or on its stack.
 //! - A batch without rows may have any columns.
 
 mod aggregate;
 mod join;
+mod recursion;
 mod scan;
 mod step;
 mod top_rows;
+
+pub(crate) use recursion::RecursiveTerm;
 
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
 use crate::fragment::scan::ChunkScan;
