@@ -8,8 +8,9 @@ use aggregates::Kind;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{JoinType, Operator, Volatility};
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, CaseExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, IsNullExpr,
+    BinaryExpr, CaseExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, IsNullExpr, Literal,
     NegativeExpr, NotExpr,
 };
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
@@ -17,6 +18,8 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::HashJoinExec;
 use functions::scalar::Function;
+use functions::scalar::copies::NARROW_BYTES_MAX;
+use functions::scalar::slices::value_bytes;
 use functions::{ScalarKind, ScalarProperty};
 use lowering::lazy;
 use semantics::plans::Plan;
@@ -29,8 +32,9 @@ pub fn is_light(plan: &Plan) -> bool {
         Some(aggregate) => {
             let is_quick =
                 |kind: Kind| kind.has(aggregates::Property::Simple) || matches!(kind, Kind::First | Kind::Last);
-            aggregate.group_expr().is_single()
-                && aggregate.aggr_expr().iter().all(|call| is_quick(Kind::of(call.fun())))
+            let (keys, mut calls) = (aggregate.group_expr(), aggregate.aggr_expr().iter());
+            keys.is_single()
+                && calls.all(|call| is_quick(Kind::of(call.fun())) || (keys.is_empty() && lists_rows(call)))
         }
         None => plan.has(Property::Light),
     };
@@ -39,6 +43,14 @@ pub fn is_light(plan: &Plan) -> bool {
         && plan.properties().partitioning.partition_count() == 1
         && has_light_exprs(plan)
         && plan.children().into_iter().all(is_light)
+}
+
+/// Whether the call makes a text or an array of its rows, and adds little to each. The aggregates of JSON are such calls.
+pub(crate) fn lists_rows(call: &AggregateFunctionExpr) -> bool {
+    let is_long = |argument: &Arc<dyn PhysicalExpr>| {
+        argument.downcast_ref::<Literal>().is_some_and(|constant| value_bytes(constant.value()) > NARROW_BYTES_MAX)
+    };
+    matches!(Kind::of(call.fun()), Kind::StringAgg | Kind::ArrayAgg) && !call.expressions().iter().any(is_long)
 }
 
 /// Whether it needs no memory of its query.

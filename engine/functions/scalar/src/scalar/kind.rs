@@ -123,7 +123,7 @@ kinds! {
         LeastNumber = "least_number", [Cheap, Light, NeverFails];
         NumNonnulls = "num_nonnulls", [IgnoresSession];
         NumNulls = "num_nulls", [IgnoresSession];
-        MakeRow = "make_row", [IgnoresSession];
+        MakeRow = "make_row", [Light, IgnoresSession];
         // Casts
         CastArray = "cast_array", [Casts];
         CastBool = "cast_bool", [Light, Casts];
@@ -228,6 +228,17 @@ kinds! {
         JsonbGetPath = "jsonb_get_path", [Light, Costly];
         JsonbGetPathText = "jsonb_get_path_text", [Light, Costly];
         JsonbGetText = "jsonb_get_text", [Light, Costly];
+        JsonBuildArray = "json_build_array", [Light, Costly];
+        JsonBuildObject = "json_build_object", [Light, Costly];
+        JsonbBuildArray = "jsonb_build_array", [Light, Costly];
+        JsonbBuildObject = "jsonb_build_object", [Light, Costly];
+        JsonElement = "json_element", [Light, Costly];
+        JsonPair = "json_pair", [Light, Costly];
+        JsonEnclosed = "json_enclosed", [Light, Costly];
+        JsonbEnclosed = "jsonb_enclosed", [Light, Costly];
+        RowToJson = "row_to_json", [Light];
+        ToJson = "to_json", [Light];
+        ToJsonb = "to_jsonb", [Light];
         // Arrays
         ArrayContains = "array_contains", [IgnoresSession, NeverFails];
         ArrayHas = "array_has", [IgnoresSession, NeverFails];

@@ -3,6 +3,7 @@
 use crate::grouping::accumulator;
 use crate::grouping::groups::Groups;
 use crate::joins::definition::{Expr, values};
+use crate::light::lists_rows;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::common::Result;
 use datafusion::logical_expr::EmitTo;
@@ -32,7 +33,7 @@ impl Aggregate {
         let is_simple = (keys.is_empty() || aggregate.input().properties().output_ordering().is_none())
             && aggregate.limit_options().is_none()
             && aggregate.filter_expr().iter().all(Option::is_none)
-            && calls.iter().all(|call| !call.is_distinct() && call.order_bys().is_empty());
+            && calls.iter().all(|call| !call.is_distinct() && (call.order_bys().is_empty() || lists_rows(call)));
         is_simple.then_some(())?;
         let arguments = aggregate_expressions(calls, &mode, keys.len()).ok()?;
         let merges = mode.input_mode() == AggregateInputMode::Partial;
