@@ -13,6 +13,7 @@ pub mod metadata;
 pub mod nearest_rows;
 pub mod promql_in_sql;
 pub mod range_joins;
+pub mod repeated_steps;
 pub mod sealed_ranges;
 pub mod shared_subplans;
 pub mod short_statements;

@@ -17,6 +17,7 @@ use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use futures::future::BoxFuture;
 use optimizer::rewrites::stages::{self, Purpose};
 use optimizer::rewrites::subqueries::TableOf;
+use proto::Shortcuts;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::{Plan, replace_up};
 use std::sync::Arc;
@@ -25,6 +26,10 @@ use tree::stack::with_large_stack_async;
 pub(crate) struct CutInnerPlans;
 
 impl InnerPlans for CutInnerPlans {
+    fn uncut<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, Result<Plan>> {
+        Box::pin(with_large_stack_async(without_sharing(plan, state)))
+    }
+
     fn planned<'a>(
         &self,
         plan: &'a LogicalPlan,
@@ -32,15 +37,13 @@ impl InnerPlans for CutInnerPlans {
         is_for_batch: bool,
     ) -> BoxFuture<'a, Result<Plan>> {
         Box::pin(async move {
-            let physical = with_large_stack_async(without_sharing(plan, state)).await?;
+            let physical = CutInnerPlans.uncut(plan, state).await?;
             // Tests of the semantics have no nodes, and plans without a scope.
             let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
             let (config, shortcuts) = (state.config_options(), scope.shortcuts());
             let purpose = if is_for_batch { Purpose::Batch } else { Purpose::OuterRow };
             let limited = stages::before_cut(physical, purpose, config, shortcuts)?;
-            let cut = conditions_in_turn(fragment(limited, &scope, config)?)?;
-            // Our operators on the coordinator would keep a plan from being reset.
-            runnable(if is_for_batch { on_coordinator(cut, shortcuts)? } else { cut }, shortcuts)
+            finished(fragment(limited, &scope, config)?, purpose, shortcuts)
         })
     }
 
@@ -79,6 +82,13 @@ impl InnerPlans for CutInnerPlans {
     fn reset(&self) -> fn(Plan) -> Result<Plan> {
         reset
     }
+}
+
+/// The last steps after the cut.
+pub(crate) fn finished(cut: Plan, purpose: Purpose, shortcuts: Shortcuts) -> Result<Plan> {
+    let cut = conditions_in_turn(cut)?;
+    // Our operators on the coordinator would keep a plan from being reset.
+    runnable(if purpose == Purpose::OuterRow { cut } else { on_coordinator(cut, shortcuts)? }, shortcuts)
 }
 
 /// Unlike the reset between the steps of a recursion, it also drops the results of nested sub-queries without keys.

@@ -51,7 +51,8 @@ pub(crate) fn filled_in(plan: LogicalPlan, values: &[ScalarValue]) -> Result<Log
 pub(crate) fn with_opaque_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
     let replaced = plan.change_nested_up(&mut |node| match node {
         LogicalPlan::TableScan(_) => Ok(Transformed::no(node)),
-        node => map_expressions(node, |expr| expr.transform_up(opaque)),
+        node => map_inner(node, with_opaque_calls)?
+            .transform_data(|node| map_expressions(node, |expr| expr.transform_up(opaque))),
     });
     replaced.data()
 }

@@ -74,7 +74,9 @@ pub(crate) fn without_sharing<'a>(plan: &'a LogicalPlan, session: &'a dyn Sessio
 
 fn add_guesses(plan: &LogicalPlan, session: &dyn Session) -> Result<Option<LogicalPlan>> {
     let Some(scope) = session.config().get_extension::<Scope>() else { return Ok(None) };
-    let known_count = TemplateValues::of(session).map_or(scope.values().len(), |values| values.0.len());
+    // The template of an attempt has further values, which the attempts of its subqueries do not get.
+    let known_count = scope.values.get().map(Vec::len).or_else(|| Some(TemplateValues::of(session)?.0.len()));
+    let known_count = known_count.unwrap_or(0);
     let further = |at: usize, field| opaque(parameter(known_count + at, field)).map(|call| call.data);
     stages::widening(plan, &*scope, &|scan| estimate(scan, session, &scope), &further, scope.shortcuts())
 }

@@ -2,6 +2,7 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
+use crate::context::Scope;
 use crate::nesting::check_nesting;
 use crate::physical_planner::OperatorPlanner;
 use crate::scans::provider::{reads_written_rows, scanned_table};
@@ -13,7 +14,9 @@ use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::Analyzer;
+use datafusion::prelude::SessionConfig;
 use definitions::Settings;
+use exec::executor::STREAMS_MAX;
 use functions::options::{QueryMemory, base_config, config};
 use functions::sequences::{SequenceAccess, Sequences};
 use optimizer::rewrites::rule::{self, AnalysisRule};
@@ -50,6 +53,35 @@ pub fn with_session(state: &mut SessionState, sequences: Option<Arc<dyn Sequence
     let started = props.query_execution_start_time;
     props.mark_start_execution(options);
     props.query_execution_start_time = started;
+}
+
+/// DataFusion under the statement's settings. What the cut relies on is set here, whatever `semantics` chose.
+pub(crate) fn state(scope: &Arc<Scope>, runtime: &RuntimeEnv) -> SessionState {
+    let mut state = session_state(&scope.context.settings, QueryMemory::of(runtime));
+    let config = state.config().clone();
+    *state.config_mut() = configured(config, scope);
+    with_session(&mut state, scope.context.relations.sequences(), scope.context.relations.host());
+    state
+}
+
+pub(crate) fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
+    let settings = &scope.context.settings;
+    config.set_extension(Arc::clone(scope));
+    let options = config.options_mut();
+    // At least two, or there would be no exchanges to cut at.
+    options.execution.target_partitions = settings.parallelism.clamp(2, STREAMS_MAX);
+    options.optimizer.prefer_existing_union = true;
+    options.optimizer.join_reordering = settings.shortcuts.takes_always(Shortcut::BuildSides);
+    // Streams share the hash table of a side that may be broadcast, so that the other side need not be spread by hash.
+    // The fewer streams wait for one to build it, the larger it may be.
+    let factor = (8 / options.execution.target_partitions).max(1);
+    options.optimizer.hash_join_single_partition_threshold_rows = crate::cut::SENT_ROWS_MAX * factor;
+    // They are filled in while the plan runs, in one process.
+    options.optimizer.enable_dynamic_filter_pushdown = false;
+    options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+    options.optimizer.enable_join_dynamic_filter_pushdown = false;
+    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    config
 }
 
 /// Analyzed, and with the inner plans of sub-queries still in sight. The last arguments are those of [`Tables`].

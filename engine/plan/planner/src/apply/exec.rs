@@ -1,6 +1,6 @@
 //! The operator of an `Apply`. `work` does what it stands for.
 
-use crate::apply::runs::Inner;
+use crate::apply::inner::{GenericInner, Inner};
 use crate::apply::work::Work;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
@@ -54,11 +54,18 @@ pub struct Shape {
     pub only: OnceLock<Part>,
 }
 
+#[derive(Debug, Clone)]
+pub enum InnerPlan {
+    Ready(Arc<Inner>),
+    /// That of a template, which is never executed.
+    Generic(Arc<GenericInner>),
+}
+
 #[derive(Debug)]
 pub struct ApplyExec {
     outer: Plan,
     shape: Arc<Shape>,
-    inner: Arc<Inner>,
+    inner: InnerPlan,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -66,7 +73,7 @@ pub struct ApplyExec {
 impl ApplyExec {
     /// # Errors
     /// When the outer plan has not the columns that the inner one was made for.
-    pub fn new(outer: Plan, apply: &Apply, inner: Arc<Inner>) -> Result<ApplyExec> {
+    pub fn new(outer: Plan, apply: &Apply, inner: InnerPlan) -> Result<ApplyExec> {
         let index = |column| apply.outer.schema().index_of_column(column);
         let keys = apply.keys.iter().map(index).collect::<Result<Vec<_>>>()?;
         let (below, wanted) = (outer.schema(), apply.row.fields());
@@ -106,18 +113,37 @@ impl ApplyExec {
     }
 
     fn over(&self, outer: Plan, shape: Arc<Shape>) -> Plan {
-        let (inner, properties) = (Arc::clone(&self.inner), Arc::clone(&self.properties));
+        let (inner, properties) = (self.inner.clone(), Arc::clone(&self.properties));
         Arc::new(ApplyExec { outer, shape, inner, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
     /// The same without the result that it has kept, which may depend on the outer row of an `Apply` around it.
     pub fn without_result(&self) -> Plan {
-        self.over(Arc::clone(&self.outer), Arc::new(Shape { only: OnceLock::new(), ..Shape::clone(&self.shape) }))
+        self.anew(self.inner.clone())
+    }
+
+    /// The operator of a template for one run of its statement.
+    pub fn with_inner(&self, inner: Arc<Inner>) -> Plan {
+        self.anew(InnerPlan::Ready(inner))
+    }
+
+    fn anew(&self, inner: InnerPlan) -> Plan {
+        let shape = Arc::new(Shape { only: OnceLock::new(), ..Shape::clone(&self.shape) });
+        let (outer, properties) = (Arc::clone(&self.outer), Arc::clone(&self.properties));
+        Arc::new(ApplyExec { outer, shape, inner, properties, metrics: ExecutionPlanMetricsSet::new() })
     }
 
     /// The inner plan as it was run first.
     pub fn inner(&self) -> Plan {
-        Arc::clone(&self.inner.first)
+        Arc::clone(match &self.inner {
+            InnerPlan::Ready(inner) => &inner.first,
+            InnerPlan::Generic(generic) => &generic.uncut,
+        })
+    }
+
+    /// The inner plan, if this is the operator of a template.
+    pub fn generic(&self) -> Option<&Arc<GenericInner>> {
+        if let InnerPlan::Generic(generic) = &self.inner { Some(generic) } else { None }
     }
 
     /// Why it is no join.
@@ -133,7 +159,7 @@ impl ApplyExec {
 
     /// How often the inner plan was planned again for a single row, and how many of its scans were replaced by rows in memory.
     pub fn replans_and_kept_scans(&self) -> [usize; 2] {
-        self.inner.replans_and_kept_scans()
+        if let InnerPlan::Ready(inner) = &self.inner { inner.replans_and_kept_scans() } else { [0; 2] }
     }
 }
 
@@ -161,9 +187,12 @@ impl ExecutionPlan for ApplyExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let InnerPlan::Ready(inner) = &self.inner else {
+            return Err(raise(Error::internal("a template was run without its inner plans")));
+        };
         let outer = self.outer.execute(partition, Arc::clone(&context))?;
         let counts = COUNTS.map(|name| MetricBuilder::new(&self.metrics).counter(name, partition));
-        let work = Work::new(Arc::clone(&self.shape), Arc::clone(&self.inner), outer, context, counts)?;
+        let work = Work::new(Arc::clone(&self.shape), Arc::clone(inner), outer, context, counts)?;
         let state = (work, BaselineMetrics::new(&self.metrics, partition));
         let batches = stream::try_unfold(state, |(mut work, metrics)| async move {
             let rows = work.next().await?.inspect(|rows| metrics.record_output(rows.num_rows()));

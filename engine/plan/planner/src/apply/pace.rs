@@ -21,6 +21,8 @@ const BACK_OFF: usize = 4;
 const ROWS_AFTER_FAILURE: usize = 32;
 /// So many single runs call the nodes before small tables are kept. That costs about as much as reading these and planning again.
 const RUNS_BEFORE_KEEPING: usize = 16;
+/// A cached statement plans only its batches. About so many lookups take as long as that.
+const RUNS_PER_PLANNING: usize = 32;
 
 #[derive(Debug)]
 pub struct Pace {
@@ -31,6 +33,8 @@ pub struct Pace {
     single_runs_time: Duration,
     /// The number of single runs after which tables are kept next. A table that took too long gets more time then.
     keeping_at: usize,
+    /// If no more rows are left, they run alone unless that is slow.
+    few_rows: usize,
 }
 
 impl Pace {
@@ -40,6 +44,14 @@ impl Pace {
         single_runs_count: 0,
         single_runs_time: Duration::ZERO,
         keeping_at: RUNS_BEFORE_KEEPING,
+        few_rows: 0,
+    };
+
+    pub const CACHED: Pace = Pace {
+        batch_rows: GROWTH * GROWTH,
+        keeping_at: 2 * RUNS_PER_PLANNING,
+        few_rows: RUNS_PER_PLANNING,
+        ..Pace::START
     };
 
     pub fn rows(&self) -> usize {
@@ -47,9 +59,16 @@ impl Pace {
     }
 
     pub fn time_for(&self, rows: usize, plans: usize) -> Duration {
-        SPARE_TIME
-            + (self.single_runs_time / self.single_runs_count.max(1))
-                .saturating_mul((rows / 2 + plans * RUNS_PER_PLAN) as u32)
+        SPARE_TIME + self.time_alone(rows / 2 + plans * RUNS_PER_PLAN)
+    }
+
+    /// Whether the `rows` that were found for a batch are too few to plan one.
+    pub fn are_few(&self, rows: usize) -> bool {
+        rows <= self.few_rows && rows < self.batch_rows && self.time_alone(rows) < PLANNING_TIME
+    }
+
+    fn time_alone(&self, rows: usize) -> Duration {
+        (self.single_runs_time / self.single_runs_count.max(1)).saturating_mul(rows as u32)
     }
 
     pub fn ran_alone(&mut self, time: Duration) {

@@ -1,8 +1,9 @@
 //! Turns the logical node into the operator. The inner plan is optimised and planned by itself, at the same snapshot as the
 //! statement.
 
-use crate::apply::exec::ApplyExec;
-use crate::apply::runs::{Inner, InnerPlans};
+use crate::apply::exec::{ApplyExec, InnerPlan};
+use crate::apply::inner::{GenericInner, Inner, InnerPlans, Logical};
+use crate::parameters::TemplateValues;
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -42,9 +43,15 @@ pub fn physical<'a>(
         if !apply.is_optimized {
             optimized = state.optimizer().optimize(optimized, state, |_, _| {})?;
         }
-        let first = plans.planned(&optimized, state, false).await?;
-        let inner = Inner::new(apply, optimized, first, state.clone(), plans);
-        let apply = ApplyExec::new(Arc::clone(&inputs[0]), apply, Arc::new(inner))?;
+        let inner = if TemplateValues::of(session).is_some() {
+            let uncut = plans.uncut(&optimized, state).await?;
+            InnerPlan::Generic(Arc::new(GenericInner::new(apply, optimized, uncut, plans)))
+        } else {
+            let first = plans.planned(&optimized, state, false).await?;
+            let logical = Logical { plan: optimized, state: state.clone() };
+            InnerPlan::Ready(Arc::new(Inner::new(apply, logical, first, plans)))
+        };
+        let apply = ApplyExec::new(Arc::clone(&inputs[0]), apply, inner)?;
         Ok(Some(Arc::new(apply) as Plan))
     })
 }

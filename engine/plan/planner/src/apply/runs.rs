@@ -3,135 +3,30 @@
 //! After some runs for single rows, the further ones read small tables from memory.
 
 use crate::apply::batch::{self, BatchPlan};
-use crate::apply::idle_plans::{IdlePlans, UsedPlan};
+use crate::apply::idle_plans::UsedPlan;
+use crate::apply::inner::{Inner, Logical, Version};
 use crate::apply::kept_scans;
-use crate::apply::pace::Pace;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::metrics::Count;
 use functions::error::from_datafusion;
-use functions::options::shortcuts;
 use functions::raise;
 use futures::StreamExt;
-use futures::future::BoxFuture;
 use optimizer::rewrites::fallback::give_up_if_internal;
-use optimizer::rewrites::subqueries::node::Apply;
 use optimizer::rewrites::subqueries::outer::OuterRows;
-use optimizer::rewrites::subqueries::tables::TableOf;
-use parking_lot::Mutex;
 use proto::{Error, Shortcut, SqlState};
 use resources::cooperative::Scheduling;
 use resources::memo::Part;
 use semantics::plans::Plan;
-use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tree::stack::with_large_stack;
-
-/// The planner's part in running an inner plan.
-pub trait InnerPlans: Sync {
-    /// Makes a plan that is ready to run. `plan` is optimised already. The plan for a batch runs only once.
-    fn planned<'a>(
-        &self,
-        plan: &'a LogicalPlan,
-        state: &'a SessionState,
-        is_for_batch: bool,
-    ) -> BoxFuture<'a, Result<Plan>>;
-
-    /// The estimated rows of the largest scan in a plan with joins, or 0 if nothing is known.
-    fn largest_scan<'a>(&self, plan: &'a LogicalPlan, state: &'a SessionState) -> BoxFuture<'a, usize>;
-
-    /// Whether a plan that has just run can be run again when its operators are reset.
-    fn is_reusable(&self, plan: &Plan) -> bool;
-
-    /// The function that makes such a plan ready for another outer row.
-    fn reset(&self) -> fn(Plan) -> Result<Plan>;
-
-    fn table_of(&self) -> TableOf;
-}
-
-/// An optimised inner plan, and the physical plans for single rows that were made of it.
-struct Version {
-    plan: LogicalPlan,
-    state: SessionState,
-    idle: IdlePlans,
-}
-
-/// An inner plan, with what all executions of its `Apply` share.
-pub struct Inner {
-    original: Arc<Version>,
-    /// What single rows run. It may read kept rows.
-    latest: Mutex<Arc<Version>>,
-    /// It has an entry for each kept scan.
-    kept_memory: Mutex<Vec<MemoryReservation>>,
-    replans_count: AtomicUsize,
-    plans: &'static dyn InnerPlans,
-    number: usize,
-    is_scalar: bool,
-    /// The plan for one row that was made first, for EXPLAIN.
-    pub first: Plan,
-    /// It is made for the first batch.
-    batch: OnceLock<Option<BatchPlan>>,
-    pace: Mutex<Pace>,
-}
-
-impl fmt::Debug for Inner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Inner").field(&self.number).finish()
-    }
-}
-
-impl Inner {
-    pub fn new(
-        apply: &Apply,
-        plan: LogicalPlan,
-        first: Plan,
-        state: SessionState,
-        plans: &'static dyn InnerPlans,
-    ) -> Inner {
-        let original = Arc::new(Version { plan, state, idle: IdlePlans::new(Some(Arc::clone(&first)), plans.reset()) });
-        Inner {
-            latest: Mutex::new(Arc::clone(&original)),
-            original,
-            kept_memory: Mutex::default(),
-            replans_count: AtomicUsize::new(0),
-            plans,
-            number: apply.number,
-            is_scalar: apply.kind.is_scalar(),
-            first,
-            batch: OnceLock::new(),
-            pace: Mutex::new(Pace::START),
-        }
-    }
-
-    pub fn replans_and_kept_scans(&self) -> [usize; 2] {
-        [self.replans_count.load(Ordering::Relaxed), self.kept_memory.lock().len()]
-    }
-
-    /// How many outer rows the next run should take.
-    pub fn rows_wanted(&self) -> usize {
-        let is_allowed = shortcuts(self.original.state.config_options()).allows(Shortcut::SubqueryBatches);
-        if is_allowed && !matches!(self.batch.get(), Some(None)) { self.pace.lock().rows() } else { 1 }
-    }
-
-    fn batch_plan(&self, outer: &RecordBatch) -> Result<Option<&BatchPlan>> {
-        let (row, mut given_up) = ((self.number, outer.schema_ref().as_ref()), Ok(()));
-        let state = &self.original.state;
-        let plan = || {
-            let made = BatchPlan::new(&self.original.plan, row, self.is_scalar, state, self.plans.table_of());
-            made.map_err(|error| given_up = give_up_if_internal("planning a batch", from_datafusion(error))).ok()
-        };
-        let plan = || shortcuts(state.config_options()).attempt(Shortcut::SubqueryBatches, plan);
-        let plan = self.batch.get_or_init(|| with_large_stack(plan)).as_ref();
-        given_up.map(|()| plan)
-    }
-}
 
 /// What one execution lends to its runs.
 pub struct Run<'a> {
@@ -155,8 +50,7 @@ impl Run<'_> {
     /// # Errors
     /// Execution fails, or with `21000` there is a second row where one value is wanted.
     pub async fn single(&self, row: RecordBatch) -> Result<Part> {
-        let inner = self.inner;
-        let allowed = shortcuts(inner.original.state.config_options());
+        let (inner, allowed) = (self.inner, self.inner.shortcuts);
         let keeping = inner.pace.lock().take_keeping();
         if let Some(runs_count) = keeping.filter(|_| allowed.allows(Shortcut::SubqueryCache)) {
             Box::pin(self.keep_small_tables(runs_count)).await?;
@@ -166,10 +60,7 @@ impl Run<'_> {
         let idle = version.idle.take()?;
         let used = match idle {
             Some(used) => used,
-            None => {
-                inner.replans_count.fetch_add(1, Ordering::Relaxed);
-                UsedPlan::new(inner.plans.planned(&version.plan, &version.state, false).await?)
-            }
+            None => UsedPlan::new(Box::pin(self.another_plan(&version)).await?),
         };
         let row = Arc::new(row);
         let held = Arc::downgrade(&row);
@@ -182,10 +73,20 @@ impl Run<'_> {
         Ok(Part::whole(rows))
     }
 
+    async fn another_plan(&self, version: &Version) -> Result<Plan> {
+        if let Some(copy) = version.copy(self.context)? {
+            return Ok(copy);
+        }
+        self.inner.replans_count.fetch_add(1, Ordering::Relaxed);
+        let Logical { plan, state } = version.logical(self.context).await?;
+        self.inner.plans.planned(plan, state, false).await
+    }
+
     /// Reads the small tables, in about half the time that `runs_count` single runs have taken, and lets further runs use their rows.
     async fn keep_small_tables(&self, runs_count: usize) -> Result<()> {
         let (inner, table_of) = (self.inner, self.inner.plans.table_of());
         let old = Arc::clone(&inner.latest.lock());
+        let old = old.logical(self.context).await?;
         let scans = with_large_stack(|| kept_scans::stored_scans(&old.plan, table_of));
         let (share, mut kept, mut reservations) = (runs_count / scans.len().max(1), Vec::new(), Vec::new());
         for scan in scans {
@@ -212,7 +113,7 @@ impl Run<'_> {
         }
         if !kept.is_empty() || state.config().target_partitions() != old.state.config().target_partitions() {
             inner.kept_memory.lock().extend(reservations);
-            *inner.latest.lock() = Arc::new(Version { plan, state, idle: IdlePlans::new(None, inner.plans.reset()) });
+            *inner.latest.lock() = Arc::new(Version::new(Logical { plan, state }, None, inner.plans));
         }
         Ok(())
     }
@@ -223,12 +124,13 @@ impl Run<'_> {
     /// Only those that end the statement whatever its rows are, such as a lost node. Under test, also internal ones.
     pub async fn batch(&self, outer: &RecordBatch) -> Result<Option<Vec<Part>>> {
         let (count, pace) = (outer.num_rows(), &self.inner.pace);
-        let plan = if count >= batch::ROWS_MIN { self.inner.batch_plan(outer)? } else { None };
+        let are_few = count < batch::ROWS_MIN || pace.lock().are_few(count);
+        let plan = if are_few { None } else { self.inner.batch_plan(outer, self.context).await? };
         let Some(plan) = plan else {
             pace.lock().go_alone(count);
             return Ok(None);
         };
-        if plan.loses(self.inner.plans, &self.inner.original.state).await {
+        if plan.loses(self.inner.plans, &self.inner.original.logical(self.context).await?.state).await {
             pace.lock().go_alone(usize::MAX);
             return Ok(None);
         }
@@ -274,7 +176,8 @@ impl Run<'_> {
     /// Planning or execution fails.
     pub async fn once(&self, plan: &LogicalPlan, bounds: Bounds) -> Result<RecordBatch> {
         self.runs_count.add(1);
-        let plan = self.inner.plans.planned(plan, &self.inner.original.state, true).await?;
+        let state = &self.inner.original.logical(self.context).await?.state;
+        let plan = self.inner.plans.planned(plan, state, true).await?;
         self.collected(&plan, Arc::clone(self.context), bounds).await
     }
 

@@ -3,7 +3,8 @@
 
 use crate::apply::exec::Shape;
 use crate::apply::found::{Found, outcome};
-use crate::apply::runs::{Inner, Run};
+use crate::apply::inner::Inner;
+use crate::apply::runs::Run;
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 use arrow::row::{RowConverter, Rows, SortField};

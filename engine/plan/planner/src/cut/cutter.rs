@@ -160,7 +160,7 @@ impl<'a> Cutter<'a> {
         if let Some(union) = plan.downcast_ref()
             && let Some(term) = self.scope.shortcuts().attempt(Shortcut::KeptSides, || Term::of(union))
         {
-            return Ok(Piece::local(KeptSidesExec::plan(self.place_above_inputs(plan)?.plan, Arc::new(term))));
+            return Ok(Piece::local(KeptSidesExec::plan(self.place_above_inputs(plan)?.plan, Arc::new(term), None)));
         }
         // It has been cut, as the side of a join that is now cut again.
         if plan.is::<CollectedExec>() {

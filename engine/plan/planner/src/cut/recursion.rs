@@ -7,6 +7,7 @@
 use super::cutter::fragment;
 use super::joins::SENT_ROWS_MAX;
 use crate::context::Scope;
+use crate::exchange::bindings::Bindings;
 use crate::exchange::build_side::{CollectedExec, Seen};
 use crate::exchange::estimate::estimate;
 use crate::exchange::remote::RemoteExec;
@@ -25,6 +26,7 @@ use exec::fragment::narrow::narrow;
 use exec::operators::{Feed, JoinDef, conditions_in_turn, on_coordinator, runnable, with_kept_side};
 use futures::{TryStreamExt, stream};
 use parking_lot::Mutex;
+use resources::workers::move_to_workers;
 use semantics::plans::class::{Classified, Property};
 use semantics::plans::in_order::without_in_order;
 use semantics::plans::{Plan, any_physical_expr, replace_input, replace_operators};
@@ -34,6 +36,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A step that calls the nodes costs about as much as keeping so many rows. So does the call for a side.
 const CALL_ROWS: f64 = 4_000.0;
+/// The same for a step whose fragments are brief.
+const BRIEF_CALL_ROWS: f64 = 1_000.0;
 /// What a row that a step reads costs, as a share of one that is kept.
 const READ_SHARE: f64 = 0.25;
 
@@ -42,6 +46,8 @@ const READ_SHARE: f64 = 0.25;
 pub(crate) struct KeptSidesExec {
     union: Plan,
     term: Arc<Term>,
+    /// If the term is that of a template: what its slots, scans and subqueries stand for in this run.
+    bindings: Option<Arc<Bindings>>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
@@ -49,9 +55,10 @@ pub(crate) struct KeptSidesExec {
 /// The recursive term before the cut.
 #[derive(Debug)]
 pub(super) struct Term {
+    plan: Plan,
     work_table: Plan,
-    /// The operators above it, from the top, each with the position of the input that leads to it.
-    path: Vec<(Plan, usize)>,
+    /// For each operator above it, from the top, the position of the input that leads to it.
+    path: Vec<usize>,
     /// Of reading the other inputs, in rows.
     cost: f64,
     /// How many steps have run without kept rows, and with them.
@@ -74,11 +81,12 @@ impl Term {
                 }
                 _ => return None,
             };
-            path.push((Arc::clone(node), at));
+            path.push(at);
             node = node.children()[at];
         }
         let is_own = node.downcast_ref::<WorkTableExec>()?.name() == union.name();
         (is_own && cost > 0.0).then(|| Term {
+            plan: Arc::clone(union.recursive_term()),
             work_table: Arc::clone(node),
             path,
             cost,
@@ -87,12 +95,23 @@ impl Term {
     }
 
     /// Reads the sides, and gives the term over them and `work_table`. `None` if one is too large.
-    async fn with_kept_sides(&self, work_table: Plan, context: &Arc<TaskContext>) -> Result<Option<Plan>> {
+    async fn with_kept_sides(
+        &self,
+        work_table: Plan,
+        bindings: Option<&Bindings>,
+        context: &Arc<TaskContext>,
+    ) -> Result<Option<Plan>> {
+        // The run may have been expected to be small.
+        move_to_workers().await;
         let scope = context.session_config().get_extension::<Scope>();
         let scope = scope.expect("the engine executes with its scope in the config");
         let ready = |plan| runnable(on_coordinator(conditions_in_turn(plan)?, scope.shortcuts())?, scope.shortcuts());
+        let mut nodes = vec![bindings.map_or_else(|| Ok(Arc::clone(&self.plan)), |own| own.applied(&self.plan))?];
+        for (depth, at) in self.path.iter().enumerate() {
+            nodes.push(Arc::clone(nodes[depth].children()[*at]));
+        }
         let mut plan = work_table;
-        for (node, at) in self.path.iter().rev() {
+        for (node, at) in nodes.iter().zip(&self.path).rev() {
             let Some(join) = JoinDef::of(node.as_ref()) else {
                 plan = narrow(replace_input(node, plan)?)?;
                 continue;
@@ -115,9 +134,14 @@ fn is_constant(plan: &Plan) -> bool {
 }
 
 impl KeptSidesExec {
-    pub(super) fn plan(union: Plan, term: Arc<Term>) -> Plan {
+    pub(super) fn plan(union: Plan, term: Arc<Term>, bindings: Option<Arc<Bindings>>) -> Plan {
         let (properties, metrics) = (Arc::clone(union.properties()), ExecutionPlanMetricsSet::new());
-        Arc::new(KeptSidesExec { union, term, properties, metrics })
+        Arc::new(KeptSidesExec { union, term, bindings, properties, metrics })
+    }
+
+    /// For one run of a template, over its copy of the union.
+    pub fn again(&self, union: Plan, bindings: Arc<Bindings>) -> Plan {
+        KeptSidesExec::plan(union, Arc::clone(&self.term), Some(bindings))
     }
 
     /// How many steps have run without kept rows, and with them.
@@ -132,7 +156,11 @@ impl ExecutionPlan for KeptSidesExec {
     operator_methods!(name("KeptSidesExec"), properties, input(union), no_expressions, metrics);
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
-        Ok(KeptSidesExec::plan(children.pop().expect("it has one input"), Arc::clone(&self.term)))
+        Ok(KeptSidesExec::plan(
+            children.pop().expect("it has one input"),
+            Arc::clone(&self.term),
+            self.bindings.clone(),
+        ))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
@@ -140,7 +168,7 @@ impl ExecutionPlan for KeptSidesExec {
         let (feed, properties) = (Feed::like(&self.term.work_table), Arc::clone(next.properties()));
         let plan = replace_operators(next, |_: &WorkTableExec| Ok(Arc::clone(&feed) as Plan))?;
         let state = Mutex::new((plan, Phase::Calling { spent: 0.0 }));
-        let steps = Arc::new(Steps { term: Arc::clone(&self.term), feed, state });
+        let steps = Arc::new(Steps { term: Arc::clone(&self.term), bindings: self.bindings.clone(), feed, state });
         let next = Arc::new(StepExec { work_table: Arc::clone(&self.term.work_table), steps, properties });
         let rows =
             replace_children_if_necessary(Arc::clone(&self.union), vec![first, next])?.execute(partition, context)?;
@@ -154,6 +182,7 @@ impl ExecutionPlan for KeptSidesExec {
 #[derive(Debug)]
 struct Steps {
     term: Arc<Term>,
+    bindings: Option<Arc<Bindings>>,
     /// Takes the place of the work table in their plans.
     feed: Arc<Feed>,
     /// With the plan of the last step.
@@ -176,10 +205,11 @@ impl Steps {
         let (mut plan, mut phase) = self.state.lock().clone();
         if let Phase::Calling { spent } = phase {
             let spent = spent + rows_read(&plan) as f64 * READ_SHARE;
-            phase = Phase::Calling { spent: spent + CALL_ROWS };
+            phase = Phase::Calling { spent: spent + if is_brief(&plan) { BRIEF_CALL_ROWS } else { CALL_ROWS } };
             if spent >= self.term.cost {
                 // An error may be that of a row which no step reads. Any other comes again.
-                let kept = Box::pin(self.term.with_kept_sides(Arc::clone(&self.feed) as Plan, &context)).await;
+                let (feed, bindings) = (Arc::clone(&self.feed) as Plan, self.bindings.as_deref());
+                let kept = Box::pin(self.term.with_kept_sides(feed, bindings, &context)).await;
                 (plan, phase) = kept.ok().flatten().map_or((plan, Phase::Refused), |kept| (kept, Phase::Kept));
             }
         }
@@ -189,6 +219,10 @@ impl Steps {
         self.feed.put(0, rows);
         plan.execute(0, context)
     }
+}
+
+fn is_brief(plan: &Plan) -> bool {
+    plan.downcast_ref::<RemoteExec>().is_none_or(RemoteExec::is_brief) && plan.children().into_iter().all(is_brief)
 }
 
 /// By the nodes, as far as they have answered.

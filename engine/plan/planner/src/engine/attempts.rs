@@ -13,6 +13,7 @@ use datafusion::execution::TaskContext;
 use datafusion::logical_expr::LogicalPlan;
 use exec::widening::{Attempt, AttemptPlanner, WideningExec};
 use futures::future::BoxFuture;
+use optimizer::rewrites::stages::Purpose;
 use semantics::plans::{Plan, any_node};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -76,7 +77,7 @@ async fn newly_planned(
         let mut state = state.clone();
         state.config_mut().set_extension(Arc::new(TemplateValues(values.to_vec())));
         let plan = without_guesses(&attempt.plan, &state).await?;
-        let template = Template::new(plan, values, |plan| limit_scans(plan, &state, scope))?;
+        let template = Template::new(plan, values, Purpose::Statement, state.config_options())?;
         attempt.is_cached.store(template.is_some(), Ordering::Relaxed);
         *attempt.template.lock() = template.map(|template| Arc::new(template) as _);
         if let Some(instance) = from_template(attempt, values, scope, context)? {

@@ -10,22 +10,22 @@ use crate::physical_planner::without_guesses;
 use crate::plan_cache::{Evaluator, GenericPlan, Instance, Template};
 use crate::prepare::{OutputColumn, Planner};
 use crate::prometheus::{BareRequest, Scan, ScanRunner, computes_series};
-use crate::state::{session_state, with_session};
+use crate::state::configured;
+pub(super) use crate::state::state;
 use crate::{choices, continuous};
 use arrow::array::RecordBatch;
 use datafusion::common::metadata::ScalarAndMetadata;
 use datafusion::common::{ParamValues, ScalarValue};
-use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execute_stream;
 use datafusion::prelude::SessionConfig;
 use definitions::DateParsingContext;
-use exec::executor::{STREAMS_MAX, task};
+use exec::executor::task;
 use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use exec::widening::AttemptPlanner;
 use functions::error::from_datafusion;
-use functions::options::{QueryMemory, config};
+use functions::options::config;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use optimizer::rewrites::fallback::{declined, give_up_if_internal};
@@ -254,7 +254,7 @@ impl Engine {
             let mut state = state.clone();
             state.config_mut().set_extension(Arc::new(TemplateValues(values.clone())));
             let plan = physical(&plan, generic.reads_partials(), &state).await?;
-            let template = Template::new(plan, &values, |plan| limit_scans(plan, &state, scope))
+            let template = Template::new(plan, &values, Purpose::Statement, state.config_options())
                 .map_err(from_datafusion)?
                 .map(Arc::new);
             generic.set_template(template.clone());
@@ -386,33 +386,4 @@ fn fit_to_relations(state: &mut SessionState, dependencies: &Dependencies, scope
         // No node takes part, and there are too few rows to divide among threads.
         options.execution.target_partitions = 1;
     }
-}
-
-/// DataFusion under the statement's settings. What the cut relies on is set here, whatever `semantics` chose.
-pub(super) fn state(scope: &Arc<Scope>, runtime: &RuntimeEnv) -> SessionState {
-    let mut state = session_state(&scope.context.settings, QueryMemory::of(runtime));
-    let config = state.config().clone();
-    *state.config_mut() = configured(config, scope);
-    with_session(&mut state, scope.context.relations.sequences(), scope.context.relations.host());
-    state
-}
-
-fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
-    let settings = &scope.context.settings;
-    config.set_extension(Arc::clone(scope));
-    let options = config.options_mut();
-    // At least two, or there would be no exchanges to cut at.
-    options.execution.target_partitions = settings.parallelism.clamp(2, STREAMS_MAX);
-    options.optimizer.prefer_existing_union = true;
-    options.optimizer.join_reordering = settings.shortcuts.takes_always(Shortcut::BuildSides);
-    // Streams share the hash table of a side that may be broadcast, so that the other side need not be spread by hash.
-    // The fewer streams wait for one to build it, the larger it may be.
-    let factor = (8 / options.execution.target_partitions).max(1);
-    options.optimizer.hash_join_single_partition_threshold_rows = crate::cut::SENT_ROWS_MAX * factor;
-    // They are filled in while the plan runs, in one process.
-    options.optimizer.enable_dynamic_filter_pushdown = false;
-    options.optimizer.enable_topk_dynamic_filter_pushdown = false;
-    options.optimizer.enable_join_dynamic_filter_pushdown = false;
-    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
-    config
 }

@@ -1,5 +1,6 @@
 //! What the slots, scans and subqueries of a template stand for in one run.
 
+use crate::apply::{ApplyExec, GenericInner, Inner};
 use crate::scans::provider::{Located, narrowed};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
@@ -8,6 +9,7 @@ use exec::parameter::Values;
 use exec::parameter::results::OwnResults;
 use semantics::plans::Plan;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// By the number of the scan.
 pub(crate) type Tables = BTreeMap<u32, Located>;
@@ -18,12 +20,13 @@ pub(crate) struct Bindings {
     pub values: Vec<ScalarValue>,
     pub tables: Tables,
     pub results: OwnResults,
+    /// The inner plans of the template, each with that of the run.
+    pub inners: Vec<(Arc<GenericInner>, Arc<Inner>)>,
 }
 
 impl Bindings {
-    /// A fragment's plan as if it had been cut for this run.
+    /// A part of the template that is not cut, as if it had been planned for this run.
     pub fn applied(&self, plan: &Plan) -> Result<Plan> {
-        proto::mark!("query: a kept broadcast has too many rows in this run");
         exec::parameter::instance(plan, self, &mut |leaf| located(leaf, &self.tables))
     }
 }
@@ -35,6 +38,15 @@ impl Values for Bindings {
 
     fn results(&self) -> Option<&OwnResults> {
         Some(&self.results)
+    }
+
+    fn operator(&self, copy: Plan) -> Plan {
+        let own = copy.downcast_ref::<ApplyExec>().and_then(|apply| {
+            let generic = apply.generic()?;
+            let (_, inner) = self.inners.iter().find(|(known, _)| Arc::ptr_eq(known, generic))?;
+            Some(apply.with_inner(Arc::clone(inner)))
+        });
+        own.unwrap_or(copy)
     }
 }
 

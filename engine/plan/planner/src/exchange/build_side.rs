@@ -209,6 +209,9 @@ impl ExecutionPlan for CollectedExec {
 
     fn replace_children(self: Arc<Self>, mut children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         let input = children.pop().expect("it has one child");
+        if Arc::ptr_eq(input.properties(), self.input.properties()) {
+            return Ok(self.again(input, Arc::clone(&self.collected)));
+        }
         let same = CollectedExec::over(input, self.rows_max, Arc::clone(&self.collected));
         Ok(Arc::new(CollectedExec { is_second_choice: self.is_second_choice, ..same }))
     }

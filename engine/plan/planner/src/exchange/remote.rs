@@ -95,7 +95,7 @@ impl RemoteExec {
 
     /// The same with other runtime inputs.
     pub fn with_runtime(&self, runtime: RuntimeInputs) -> RemoteExec {
-        RemoteExec::new(Fragment { runtime, ..self.fragment.as_ref().clone() })
+        self.again(Arc::new(Fragment { runtime, ..self.fragment.as_ref().clone() }), self.forecast().cloned())
     }
 
     /// The same with those of `filters` that are about its scans; `None` when none is.
@@ -151,15 +151,19 @@ impl RemoteExec {
         shared
     }
 
-    /// For another run.
-    pub fn again(&self, fragment: Fragment, forecast: Forecast) -> RemoteExec {
+    /// For another run of the same plan on the same nodes. The operators above it need not work out its properties anew.
+    pub fn again(&self, fragment: Arc<Fragment>, forecast: Option<Forecast>) -> RemoteExec {
         let answers = Arc::new(Mutex::new(vec![None; fragment.parts.len()]));
         let (properties, metrics) = (Arc::clone(&self.properties), ExecutionPlanMetricsSet::new());
-        let (fragment, forecast) = (Arc::new(fragment), OnceLock::from(forecast));
+        let forecast = forecast.map_or_else(OnceLock::new, OnceLock::from);
         RemoteExec { fragment, answers, state: Arc::default(), forecast, properties, metrics }
     }
 
-    /// For a fragment that was cut for this run.
+    pub fn forecast(&self) -> Option<&Forecast> {
+        self.forecast.get()
+    }
+
+    /// It keeps the one that it has.
     pub fn set_forecast(&self, forecast: &Forecast) {
         self.forecast.get_or_init(|| forecast.clone());
     }
@@ -333,18 +337,14 @@ impl ExecutionPlan for RemoteExec {
             ExchangeInput { producer, few, ..input }
         });
         let inputs = inputs.collect();
-        Ok(Arc::new(RemoteExec {
-            forecast: self.forecast.clone(),
-            ..self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })
-        }))
+        Ok(Arc::new(self.with_runtime(RuntimeInputs { sides, inputs, ..runtime })))
     }
 
     /// A fragment that runs for each step or each outer row learns from its answers, as that of a template does.
     fn reset_state(self: Arc<Self>) -> Result<Plan> {
-        let (load, fragment) =
-            (self.forecast.get().map(|it| Arc::clone(&it.load)).unwrap_or_default(), self.fragment.as_ref().clone());
-        let is_small = fragment.runtime.inputs.is_empty() && load.is_small(0);
-        Ok(Arc::new(RemoteExec { forecast: Forecast { load, is_small }.into(), ..RemoteExec::new(fragment) }))
+        let load = self.forecast.get().map(|it| Arc::clone(&it.load)).unwrap_or_default();
+        let is_small = self.fragment.runtime.inputs.is_empty() && load.is_small(0);
+        Ok(Arc::new(self.again(Arc::clone(&self.fragment), Some(Forecast { load, is_small }))))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

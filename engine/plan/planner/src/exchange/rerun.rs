@@ -6,6 +6,7 @@ use super::build_side::{Collected, CollectedExec};
 use super::remote::RemoteExec;
 use super::small_query::Forecast;
 use crate::cut::ids_on;
+use crate::cut::recursion::KeptSidesExec;
 use crate::scans::provider::Located;
 use bytes::Bytes;
 use datafusion::common::Result;
@@ -37,6 +38,9 @@ impl Rerun<'_> {
             if let Some(side) = node.downcast_ref::<CollectedExec>() {
                 return Ok(Some(side.again(self.copy(node.children()[0])?, self.own(&side.collected))));
             }
+            if let Some(kept) = node.downcast_ref::<KeptSidesExec>() {
+                return Ok(Some(kept.again(self.copy(node.children()[0])?, Arc::clone(self.bindings))));
+            }
             match node.downcast_ref::<RemoteExec>() {
                 Some(remote) => self.remote(remote).map(Some),
                 None => Ok((self.rows)(node)),
@@ -65,7 +69,9 @@ impl Rerun<'_> {
             fragment.runtime.results = Some(own.clone());
         }
         fragment.runtime.bindings = Some(Arc::clone(self.bindings));
-        Ok(Arc::new(remote.again(fragment, self.forecast.clone())))
+        // The step of a recursion has been given a forecast of its own.
+        let forecast = remote.forecast().unwrap_or(&self.forecast).clone();
+        Ok(Arc::new(remote.again(Arc::new(fragment), Some(forecast))))
     }
 
     fn own(&mut self, original: &Arc<Collected>) -> Arc<Collected> {

@@ -185,7 +185,13 @@ pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContex
 
 /// The plan of a fragment that does not leave, with all that it was to be sent or to read from others below it.
 pub(crate) fn whole(plan: Plan, runtime: &RuntimeInputs) -> Result<Plan> {
-    let plan = if let Some(bindings) = &runtime.bindings { bindings.applied(&plan)? } else { plan };
+    let plan = match &runtime.bindings {
+        Some(bindings) => {
+            proto::mark!("query: a kept broadcast has too many rows in this run");
+            bindings.applied(&plan)?
+        }
+        None => plan,
+    };
     let plan = replace_operators(plan, |sent: &SentRows| {
         let side = runtime.sides.iter().find(|(number, _)| *number == sent.side);
         Ok(Arc::clone(&side.expect("a fragment has all the sides its plan names").1))

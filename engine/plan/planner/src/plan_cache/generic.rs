@@ -6,6 +6,7 @@ use crate::choices::{self, Choice};
 use crate::context::{Dependencies, Scope};
 use crate::continuous::{self, Basis, Rewritten, Window};
 use crate::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
+use crate::scans::catalog_table::reads_whole_catalog;
 use datafusion::common::tree_node::TransformedResult;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::execution::SessionState;
@@ -17,7 +18,7 @@ use optimizer::rewrites::fallback::declined;
 use optimizer::rewrites::stages;
 use optimizer::rewrites::subqueries::Apply;
 use parking_lot::Mutex;
-use proto::Shortcut;
+use proto::{Shortcut, Shortcuts};
 use semantics::gapfill::node::GapFill;
 use semantics::host::{self, HostFunction};
 use semantics::plans::{PlanWalk, TreeWalk, any_expr, any_node};
@@ -65,7 +66,7 @@ impl GenericPlan {
             Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
         let rules = stages::logical(scope.shortcuts());
         let plan = optimized(plan, &Optimizer::with_rules(rules), state)?;
-        let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan));
+        let has_template = scope.shortcuts().takes(Shortcut::PlanTemplates, !needs_its_run(&plan, scope.shortcuts()));
         let physical = Mutex::new(if has_template { Physical::Untried } else { Physical::EachRun });
         let settings = scope.context.settings.key(Stage::Planning);
         Ok(GenericPlan { settings, dependencies, aggregates, params, constants, windows, choices, plan, physical })
@@ -156,8 +157,12 @@ fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState)
 
 /// Whether a physical plan would hold something of one run: a value that its planner computes, or a call with that run's clock,
 /// session and sequences. A template gives row locks to the session of each run.
-fn needs_its_run(plan: &LogicalPlan) -> bool {
-    any_node(plan, |node| Apply::of(node).is_some())
+fn needs_its_run(plan: &LogicalPlan, shortcuts: Shortcuts) -> bool {
+    // The scans of catalogs in an inner plan hold the rows that were read for the plan around it.
+    let is_stuck = |Apply { inner, .. }: &Apply| {
+        !shortcuts.allows(Shortcut::SubqueryCache) || reads_whole_catalog(inner) || needs_its_run(inner, shortcuts)
+    };
+    any_node(plan, |node| Apply::of(node).is_some_and(is_stuck))
         || any_part(plan, |node, part, schema| match (node, part) {
             // The filter above has the same expressions.
             (LogicalPlan::TableScan(_), _) => false,

@@ -5,6 +5,7 @@
 //!    `lists` gives the elements of an array parameters of their own.
 //! 2. `generic` analyzes and optimizes the result once. `infer_join_conditions` adds what DataFusion infers only from literals.
 //! 3. `template` keeps the physical plan too, if a run can get its own copy of each operator, and a cut for each set of nodes.
+//!    The inner plans of its `subqueries` have templates of their own.
 //!    Otherwise each run puts its values into the generic plan and has only the physical plan made.
 //!
 //! A run that fits no cached plan is planned with its values, which is always right.
@@ -12,6 +13,7 @@
 mod constants;
 mod generic;
 mod lists;
+mod subqueries;
 mod template;
 
 pub(super) use constants::Evaluator;

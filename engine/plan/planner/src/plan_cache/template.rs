@@ -3,8 +3,12 @@
 //!
 //! The cut and its encoded fragments are kept for all chunks on the same nodes, unless the fragments wait for shuffles. A cut with a
 //! broadcast serves only small runs. A large one is cut anew, and so decides again between broadcast and shuffle.
+//!
+//! The steps of a recursion and the inner plans of subqueries run many times in one run, so each learns by itself how much it reads.
 
 use super::Options;
+use super::subqueries::Subquery;
+use crate::apply::ApplyExec;
 use crate::context::Scope;
 use crate::cut::{fragment, makes_call};
 use crate::exchange::bindings::{Bindings, Tables, located};
@@ -26,6 +30,7 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::placeholder_row::PlaceholderRowExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use definitions::ChunkDef;
 use exec::fragment::narrow::narrow;
@@ -36,7 +41,9 @@ use exec::parameter::placeholder::slot_for;
 use exec::parameter::results::OwnResults;
 use exec::shuffle::SpoolExec;
 use exec::widening::WideningExec;
+use functions::options::shortcuts;
 use optimizer::join::Join;
+use optimizer::rewrites::stages::{self, Purpose};
 use parking_lot::Mutex;
 use proto::{NodeName, Shortcut};
 use semantics::host::HostFunction;
@@ -48,7 +55,7 @@ use tree::stack::with_large_stack;
 
 /// Of one template, for other sets of nodes. Three nodes have eight such sets.
 const CUTS_MAX: usize = 8;
-/// Bounds the memory of a template, and the stack that copying it needs.
+/// Bounds the memory of a template with those of its subqueries, and the stack that copying them needs.
 const OPERATORS_MAX: usize = 200;
 /// Joins are planned again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
 const GROWTH_MAX: usize = 4;
@@ -60,7 +67,11 @@ pub(crate) struct Template {
     /// Its `ChunkScan`s and `RowsScan`s.
     leaves: Vec<Plan>,
     widenings: Vec<WideningExec>,
+    /// One for each `ApplyExec`.
+    inners: Vec<Arc<Subquery>>,
+    operators_count: usize,
     has_joins: bool,
+    has_recursion: bool,
     has_subqueries: bool,
     has_locks: bool,
     /// If it shares subplans: for each parameter, the one that has taken its place because their values were equal.
@@ -69,6 +80,8 @@ pub(crate) struct Template {
     cuts: Mutex<Vec<Arc<Cut>>>,
     /// What its last runs have read, on whichever nodes.
     load: Arc<Load>,
+    /// The same for the last steps of its recursions.
+    steps_load: Arc<Load>,
 }
 
 /// A template's plan for chunks at certain places.
@@ -80,8 +93,10 @@ struct Cut {
     narrow: OnceLock<Plan>,
     /// So many answers in a row include one for each of its fragments.
     answers_count: usize,
-    /// The numbers of the scans of each fragment.
+    /// The numbers of the scans of each fragment. Like that count, they leave out the steps of recursions.
     scans: Vec<Vec<u32>>,
+    /// The step of a recursion has a fragment.
+    has_steps: bool,
     /// It collects the side of a join.
     collects: bool,
     /// It reads no table, and computes little for each row.
@@ -115,22 +130,31 @@ struct Inputs<'a> {
 }
 
 impl Template {
-    /// `plan` was made of `GenericPlan::for_template`, and `finish` is the last step before the cut. `None` when a run could not
-    /// get a copy of its own.
+    /// `plan` was made of `GenericPlan::for_template`. `None` when a run could not get a copy of its own.
     pub fn new(
         plan: Plan,
         values: &[ScalarValue],
-        finish: impl FnOnce(Plan) -> Result<Plan>,
+        purpose: Purpose,
+        config: &Arc<ConfigOptions>,
     ) -> Result<Option<Template>> {
         let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
-        let plan = finish(plan.transform_up(|node| exec::parameter::replaced_in(node, &slot)).data()?)?;
+        let plan = plan.transform_up(|node| exec::parameter::replaced_in(node, &slot)).data()?;
+        let plan = stages::before_cut(plan, purpose, config, shortcuts(config))?;
         let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
-        let (mut widenings, mut has_locks) = (Vec::new(), false);
+        let (mut widenings, mut inners, mut has_locks, mut has_recursion) = (Vec::new(), Vec::new(), false, false);
         let is_unfit = plan.exists(|node| {
             count += 1;
             widenings.extend(node.downcast_ref::<WideningExec>().cloned());
             has_joins |= Join::of(node).is_some();
             has_subqueries |= node.is::<ScalarSubqueryExec>();
+            has_recursion |= node.is::<RecursiveQueryExec>();
+            let generic = node.downcast_ref::<ApplyExec>().and_then(ApplyExec::generic);
+            if let Some(generic) = generic {
+                let uncut = Arc::clone(&generic.uncut);
+                let Some(template) = Template::new(uncut, values, Purpose::OuterRow, config)? else { return Ok(true) };
+                count += template.operators_count;
+                inners.push(Arc::new(Subquery { generic: Arc::clone(generic), template }));
+            }
             if node.is::<ChunkScan>() || node.is::<RowsScan>() {
                 leaves.push(Arc::clone(node));
             }
@@ -151,23 +175,27 @@ impl Template {
             let walk = node.apply_expressions(&mut |expr| {
                 Ok(if expr.exists(is_stuck)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
             });
-            let is_copied = node.has(Property::Copyable);
+            let is_copied = node.has(Property::Copyable) || generic.is_some();
             Ok(walk? == TreeNodeRecursion::Stop || !is_copied || (locks && !is_replaced) || count > OPERATORS_MAX)
         })?;
         let equals = plan.exists(|node| Ok(node.is::<SpoolExec>()))?.then(|| first_equals(values));
         // Sharing depends on sizes as a join does.
         has_joins |= equals.is_some();
-        let (cuts, load) = Default::default();
+        let (cuts, load, steps_load) = Default::default();
         Ok((!is_unfit).then_some(Template {
             plan,
             leaves,
             widenings,
+            inners,
+            operators_count: count,
             has_joins,
+            has_recursion,
             has_subqueries,
             has_locks,
             equals,
             cuts,
             load,
+            steps_load,
         }))
     }
 
@@ -178,18 +206,28 @@ impl Template {
             return Ok(None);
         }
         let Some(mut inputs) = self.inputs(values, scope, options)? else { return Ok(None) };
-        if !self.widenings.is_empty() {
+        if self.runs_other_plans() {
             scope.values.get_or_init(|| values.to_vec());
         }
+        let (mut inners, mut are_inners_small) = (Vec::new(), true);
+        for subquery in &self.inners {
+            let Some(Instance { plan, small }) = subquery.instance(scope, options)? else { return Ok(None) };
+            let own = subquery.generic.for_run(Arc::<Subquery>::clone(subquery), plan, scope.shortcuts());
+            inners.push((Arc::clone(&subquery.generic), Arc::new(own)));
+            are_inners_small &= small;
+        }
         let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
-        let shares_cut = !is_narrowed && self.equals.is_none();
+        // The cut must see the rows in memory to let the steps of a recursion keep them.
+        let may_keep_rows = self.has_recursion && !inputs.rows.is_empty();
+        let shares_cut = !is_narrowed && !may_keep_rows && self.equals.is_none();
         let cut = shares_cut.then(|| self.cut(&inputs, scope, options)).transpose()?;
         let small = cut
             .as_ref()
             .is_some_and(|cut| scope.shortcuts().takes(Shortcut::SmallQueries, self.is_small(cut, &inputs)));
         let cut = cut.filter(|cut| !cut.collects || (small && inputs.rows_count <= FEW_ROWS));
         let results = if self.has_subqueries { OwnResults::new(&self.plan) } else { OwnResults::default() };
-        let own = Arc::new(Bindings { values: values.to_vec(), tables: std::mem::take(&mut inputs.tables), results });
+        let tables = std::mem::take(&mut inputs.tables);
+        let own = Arc::new(Bindings { values: values.to_vec(), tables, results, inners });
         let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
             let plan = with_large_stack(|| {
                 let leaf = &mut |leaf: &Plan| Ok(located(leaf, &own.tables)?.or_else(|| inputs.rows(leaf)));
@@ -213,7 +251,11 @@ impl Template {
         };
         let plan = rerun.copy(plan)?;
         let plan = if self.has_locks { with_own_locks(plan, &options())? } else { plan };
-        Ok(Some(Instance { plan, small }))
+        Ok(Some(Instance { plan, small: small && are_inners_small }))
+    }
+
+    fn runs_other_plans(&self) -> bool {
+        !self.widenings.is_empty() || !self.inners.is_empty()
     }
 
     #[cfg(test)]
@@ -224,9 +266,11 @@ impl Template {
     fn is_small(&self, cut: &Cut, inputs: &Inputs) -> bool {
         let of_scan = |scan: &u32| most_on_a_node(&inputs.tables[scan].source.chunks);
         let chunks_count = cut.scans.iter().map(|scans| scans.iter().map(of_scan).sum::<usize>()).max().unwrap_or(0);
-        let only_widens = self.leaves.is_empty() && !self.widenings.is_empty();
+        let others_read_all =
+            (self.leaves.is_empty() && self.runs_other_plans()) || (cut.has_steps && cut.scans.is_empty());
         let is_light = cut.is_light && inputs.rows_count <= if self.has_joins { 1 } else { FEW_ROWS };
-        (only_widens || is_light || self.load.are_small(cut.answers_count, chunks_count))
+        (others_read_all || is_light || self.load.are_small(cut.answers_count, chunks_count))
+            && (!cut.has_steps || self.steps_load.is_small(0))
             && self.widenings.iter().all(WideningExec::is_small)
     }
 
@@ -240,7 +284,7 @@ impl Template {
 
     /// Tells the fragments of a plan that was cut for this run what those of the last runs have read.
     fn with_forecast(&self, plan: Plan, inputs: &Inputs, scope: &Scope) -> Instance {
-        let remotes = remotes(&plan);
+        let (remotes, _) = self.remotes(&plan);
         let parts = || remotes.iter().flat_map(|remote| &remote.fragment.parts);
         let chunks_count = parts().map(|part| part.chunks_count()).max().unwrap_or(0);
         let shuffles = remotes.iter().any(|remote| !remote.fragment.runtime.inputs.is_empty());
@@ -307,7 +351,8 @@ impl Template {
         drop(cuts);
         let placed = || replace_up(Arc::clone(&self.plan), |node| located(node, &inputs.tables));
         let plan = with_large_stack(|| fragment(placed()?, scope, &options()))?;
-        let (remotes, collects) = (remotes(&plan), plan.exists(|node| Ok(node.is::<CollectedExec>()))?);
+        let ((remotes, of_steps), collects) =
+            (self.remotes(&plan), plan.exists(|node| Ok(node.is::<CollectedExec>()))?);
         let is_light =
             is_light(&plan) && !plan.exists(|node| Ok(node.has(Property::Remote) || node.is::<DataSourceExec>()))?;
         let answers_count = match &remotes[..] {
@@ -316,13 +361,33 @@ impl Template {
         };
         let parts = remotes.iter().filter_map(|remote| remote.fragment.parts.first());
         let scans = parts.map(|part| part.scans.iter().map(|chunks| chunks.scan).collect()).collect();
-        let is_kept = remotes.into_iter().all(Rerun::can_copy);
-        let plan = is_kept.then_some(plan);
-        let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), answers_count, scans, collects, is_light });
+        let has_steps = !of_steps.is_empty();
+        let is_kept = remotes.into_iter().chain(of_steps).all(Rerun::can_copy);
+        let (plan, narrow) = (is_kept.then_some(plan), OnceLock::new());
+        let cut = Arc::new(Cut { places, plan, narrow, answers_count, scans, has_steps, collects, is_light });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
         cuts.truncate(CUTS_MAX);
         Ok(cut)
+    }
+
+    /// The fragments of a new cut that run once, and those in the steps of recursions. The latter are given their load.
+    fn remotes<'a>(&self, plan: &'a Plan) -> (Vec<&'a RemoteExec>, Vec<&'a RemoteExec>) {
+        let (mut open, mut once, mut of_steps) = (vec![(plan, false)], Vec::new(), Vec::new());
+        while let Some((node, is_step)) = open.pop() {
+            match node.downcast_ref::<RemoteExec>() {
+                Some(remote) if is_step => {
+                    // Each step begins with a reset, which asks the load.
+                    remote.set_forecast(&Forecast { load: Arc::clone(&self.steps_load), is_small: false });
+                    of_steps.push(remote);
+                }
+                remote => once.extend(remote),
+            }
+            let is_union = node.is::<RecursiveQueryExec>();
+            let children = node.children().into_iter().enumerate();
+            open.extend(children.map(|(at, child)| (child, is_step || (is_union && at > 0))));
+        }
+        (once, of_steps)
     }
 }
 
@@ -331,10 +396,6 @@ impl Inputs<'_> {
     fn rows(&self, leaf: &Plan) -> Option<Plan> {
         self.rows.iter().find(|(scan, _)| Arc::ptr_eq(scan, leaf)).map(|(_, rows)| Arc::clone(rows))
     }
-}
-
-fn remotes(plan: &Plan) -> Vec<&RemoteExec> {
-    plan.downcast_ref::<RemoteExec>().into_iter().chain(plan.children().into_iter().flat_map(remotes)).collect()
 }
 
 pub(super) fn locks_row(function: &ScalarUDF) -> bool {

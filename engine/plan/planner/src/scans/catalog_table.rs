@@ -56,7 +56,7 @@ pub(crate) fn narrow_catalog_scans(plan: &LogicalPlan, session: &dyn Session) ->
 }
 
 /// An inner plan is planned by itself, but has been narrowed with the plan around it.
-fn reads_whole_catalog(plan: &LogicalPlan) -> bool {
+pub(crate) fn reads_whole_catalog(plan: &LogicalPlan) -> bool {
     any_node(plan, |node| match node {
         LogicalPlan::TableScan(scan) => provider_of(scan).is_some_and(|own| own.narrowed.is_none()),
         node => Apply::of(node).is_some_and(|apply| reads_whole_catalog(&apply.inner)),

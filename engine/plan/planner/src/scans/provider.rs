@@ -14,6 +14,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::execution_props::ExecutionProps;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
@@ -100,12 +101,15 @@ pub(crate) fn has_few_slices(scan: &TableScan, is_grouped: bool, scope: &Scope) 
 
 /// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.
 pub(crate) fn holds_rows(plan: &LogicalPlan) -> bool {
-    let is_looked_up = |provider: Arc<dyn TableProvider>| {
-        provider.is::<HypertableProvider>() || provider.is::<RowsProvider>() || provider.is::<CatalogProvider>()
+    let is_read_by_run = |provider: Arc<dyn TableProvider>| {
+        provider.is::<HypertableProvider>()
+            || provider.is::<RowsProvider>()
+            || provider.is::<CatalogProvider>()
+            || provider.is::<CteWorkTable>()
     };
     any_node(
         plan,
-        |node| matches!(node, LogicalPlan::TableScan(scan) if !source_as_provider(&scan.source).is_ok_and(is_looked_up)),
+        |node| matches!(node, LogicalPlan::TableScan(scan) if !source_as_provider(&scan.source).is_ok_and(is_read_by_run)),
     )
 }
 

@@ -262,7 +262,7 @@ const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
         &[moment],
     ),
     (
-        Kept::Logical,
+        Kept::Template,
         false,
         "WITH RECURSIVE r (n) AS (SELECT $1::int UNION ALL SELECT n + 1 FROM r WHERE n < $2) SELECT count(*) \
          FROM r",

@@ -111,7 +111,7 @@ pub fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> 
 /// A plan of its own to be executed once: `leaf` replaces leaves, slots and subqueries get `values`, and operators have fresh state.
 pub fn instance(plan: &Plan, values: &dyn Values, leaf: &mut Leaf<'_>) -> Result<Plan> {
     let own = |node: Plan| -> Result<Plan> {
-        let node = replaced_in(node, &|part| filled(part, values))?.data;
+        let node = values.operator(replaced_in(node, &|part| filled(part, values))?.data);
         Ok(if let Some(results) = values.results() { results.writer(node).data } else { node })
     };
     instance_by(plan, &own, leaf)
@@ -156,6 +156,11 @@ pub trait Values {
     /// Where its subqueries put their results. `None`: where the plan says.
     fn results(&self) -> Option<&OwnResults> {
         None
+    }
+
+    /// Gives the copy of an operator whatever else it needs of the run.
+    fn operator(&self, copy: Plan) -> Plan {
+        copy
     }
 }
 

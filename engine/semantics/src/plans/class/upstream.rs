@@ -14,7 +14,8 @@ crate::classify! {
     placeholder_row::PlaceholderRowExec as "Result": [Streams, Travels, Light];
     memory::LazyMemoryExec as "Function Scan": [ReadsMuch, Reusable, Repeatable];
     streaming::StreamingTableExec as "Function Scan": [ReadsMuch, Reusable];
-    work_table::WorkTableExec as "WorkTable Scan": [ReadsMuch, Reusable];
+    // A copy of its recursive union gives it a new table.
+    work_table::WorkTableExec as "WorkTable Scan": [ReadsMuch, Copyable];
     materialized_cte::MaterializedCteScanExec: [Reusable, Repeatable];
 
     // Moving, sorting and counting rows
@@ -46,7 +47,7 @@ crate::classify! {
     joins::CrossJoinExec as "Nested Loop": [Travels];
     union::UnionExec as "Append": [Travels];
     union::InterleaveExec as "Append": [Reusable];
-    recursive_query::RecursiveQueryExec as "Recursive Union": [Reusable];
+    recursive_query::RecursiveQueryExec as "Recursive Union": [Copyable];
     materialized_cte::MaterializedCteExec: [Reusable];
     // It travels only as part of a whole plan, together with all readers of its results.
     scalar_subquery::ScalarSubqueryExec as "InitPlan": [Light, Copyable];

@@ -248,7 +248,7 @@ pub struct OuterRowExec {
     properties: Arc<PlanProperties>,
 }
 
-local_operator!(OuterRowExec: [Reusable]);
+local_operator!(OuterRowExec: [Copyable]);
 
 impl ExecutionPlan for OuterRowExec {
     operator_methods!(name("OuterRowExec"), properties, leaf, no_expressions);

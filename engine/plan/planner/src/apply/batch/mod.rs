@@ -18,7 +18,8 @@ mod numbered;
 mod references;
 mod widening;
 
-use crate::apply::runs::{Bounds, InnerPlans, Run, too_many_rows};
+use crate::apply::inner::InnerPlans;
+use crate::apply::runs::{Bounds, Run, too_many_rows};
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch, UInt64Array, new_null_array};
 use arrow::compute::{SortColumn, SortOptions, lexsort_to_indices, take, take_record_batch};
 use arrow::datatypes::{FieldRef, Int32Type, Schema};
