@@ -16,6 +16,7 @@ use lowering::Evaluator;
 use planner::Relation;
 use proto::{Error, Result, boxed};
 use resources::Spool;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn, Volatility};
 use types::PgType;
@@ -173,21 +174,24 @@ pub(crate) struct ParameterExpressions {
     evaluator: Evaluator,
     /// Where the evaluator has each expression.
     positions: Vec<usize>,
+    /// Those that it reads, and their positions among all. The parameters of a routine's statement are all its variables.
     parameters: Arc<Schema>,
+    read: Vec<usize>,
     pub is_volatile: bool,
 }
 
 impl ParameterExpressions {
     pub fn new(session: &Session, mut values: Vec<Expr>, parameters: &[PgType]) -> Result<ParameterExpressions> {
-        let mut builder = Builder::default();
-        let inputs = parameters.iter().map(|ty| builder.column("parameter", ty.clone())).collect::<Vec<_>>();
+        let (mut builder, mut inputs) = (Builder::default(), BTreeMap::<usize, Column>::new());
         for value in &mut values {
             value.visit_mut(&mut |part| {
                 if let ExprKind::Parameter(at) = part.kind {
-                    *part = inputs[at].read();
+                    let input = inputs.entry(at).or_insert_with(|| builder.column("parameter", parameters[at].clone()));
+                    *part = input.read();
                 }
             });
         }
+        let (read, inputs): (Vec<usize>, Vec<Column>) = inputs.into_iter().unzip();
         let is_volatile = values.iter().any(|value| value.volatility() == Volatility::Volatile);
         let mut ordered = Vec::from_iter(values.into_iter().enumerate());
         ordered.sort_by_cached_key(|(_, value)| value.volatility() != Volatility::Immutable);
@@ -195,13 +199,13 @@ impl ParameterExpressions {
         positions.sort_by_key(|at| ordered[*at].0);
         let values = Vec::from_iter(ordered.into_iter().map(|(_, value)| value));
         let evaluator = Evaluator::new(&values, &inputs, &session.settings())?;
-        Ok(ParameterExpressions { evaluator, positions, parameters: schema_of(&inputs), is_volatile })
+        Ok(ParameterExpressions { evaluator, positions, parameters: schema_of(&inputs), read, is_volatile })
     }
 
     /// Returns a column for each expression, with a row for each list of parameters.
     pub async fn evaluate(&self, session: &mut Session, all: &[&[ScalarValue]]) -> Result<Vec<ArrayRef>> {
         let mut inputs = Vec::with_capacity(self.parameters.fields().len());
-        for (at, field) in self.parameters.fields().iter().enumerate() {
+        for (&at, field) in self.read.iter().zip(self.parameters.fields().iter()) {
             let values = all.iter().map(|params| match params[at].data_type() == *field.data_type() {
                 true => Ok(params[at].clone()),
                 false => params[at].cast_to(field.data_type()),
