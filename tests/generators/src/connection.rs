@@ -78,6 +78,8 @@ pub struct Completed {
 pub struct Reply {
     pub results: Vec<Completed>,
     pub error: Option<Error>,
+    /// That of the error, with a line for each routine around it.
+    pub context: String,
     /// Each has its severity and its message, as in `NOTICE:  done`.
     pub notices: Vec<String>,
 }
@@ -262,8 +264,9 @@ impl Connection {
                 self.queue(b'c', &[]);
                 self.flush();
             }
-            b'E' => {
-                self.reply.error.get_or_insert(Error { code: field(&body, b'C'), message: field(&body, b'M') });
+            b'E' if self.reply.error.is_none() => {
+                self.reply.error = Some(Error { code: field(&body, b'C'), message: field(&body, b'M') });
+                self.reply.context = field(&body, b'W');
             }
             b'N' => self.reply.notices.push(format!("{}:  {}", field(&body, b'S'), field(&body, b'M'))),
             b'A' => {

@@ -14,6 +14,7 @@ pub mod histories;
 pub mod interleavings;
 pub mod nesting;
 pub mod pipelines;
+pub mod routines;
 pub mod rows;
 pub mod sessions;
 pub mod shapes;

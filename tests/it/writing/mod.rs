@@ -11,5 +11,6 @@ pub mod pipelines;
 mod purges;
 pub mod ranges;
 pub mod redefinition;
+mod routines;
 pub mod serializable;
 pub mod writes;

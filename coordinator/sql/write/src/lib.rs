@@ -58,6 +58,8 @@ pub use statements::change::{columns, identity_columns};
 pub use statements::insert::{Way, source_rows};
 pub use statements::{fill::fill_column, reinsert::reinsert, row_key::RowKey};
 pub use target::{Target, for_binder, may_read, table_of, writable};
-pub use triggers::{Records, Selected, TriggerBody, fire_truncate, has_deferred_triggers, run_deferred_triggers};
+pub use triggers::{
+    Backlog, Records, Selected, TriggerBody, fire_truncate, has_deferred_triggers, run_deferred_triggers,
+};
 pub use view::updatable_columns;
 pub use writer::Writer;

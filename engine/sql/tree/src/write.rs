@@ -1,8 +1,8 @@
 //! Statements that write. Each has a query, or the parts of one, whose rows tell the session what to store and to remove.
 
 use crate::{
-    Body, Change, Column, ColumnRef, Computed, Cte, CteRef, Expr, FromEntry, FromItem, Merge, Query, RelationName,
-    Rows, Select,
+    Body, Change, Column, ColumnRef, Computed, Cte, CteRef, Expr, FromEntry, FromItem, Merge, MergeAction, Query,
+    RelationName, Rows, Select,
 };
 use proto::{ColumnId, TableId};
 use types::PgType;
@@ -95,6 +95,37 @@ pub struct Returning {
 }
 
 impl Write {
+    /// The outermost expressions of all its clauses. Those of its table and of its views are not among them.
+    pub fn expressions(&self) -> Vec<&Expr> {
+        let queries = self.with.iter().map(|cte| &cte.query).chain(self.returning.iter().map(|it| &it.query));
+        let mut all = queries.flat_map(|query| query.expressions()).collect::<Vec<_>>();
+        all.extend(self.drawn().iter().map(|number| &number.value));
+        match &self.action {
+            Action::Insert(insert) => {
+                all.extend(insert.rows.expressions());
+                if let Some(update) = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref()) {
+                    all.extend(update.set.iter().map(|(_, value)| value).chain(&update.condition));
+                }
+            }
+            Action::Change(change) => {
+                all.extend(change.from.expressions());
+                all.extend(change.set.iter().flatten().map(|(_, value)| value).chain(&change.filter));
+            }
+            Action::Merge(merge) => {
+                all.extend(merge.from.expressions());
+                for clause in &merge.clauses {
+                    all.push(&clause.condition);
+                    match &clause.action {
+                        MergeAction::Insert(values) => all.extend(values),
+                        MergeAction::Update(set) => all.extend(set.iter().map(|(_, value)| value)),
+                        MergeAction::Nothing | MergeAction::Delete => {}
+                    }
+                }
+            }
+        }
+        all
+    }
+
     /// As [`Returning::drawn`].
     pub fn drawn(&self) -> &[Computed<Expr>] {
         self.returning.as_ref().map_or(&[][..], |returning| &returning.drawn[..])

@@ -6,12 +6,11 @@
 //! - A group waits for no lock. Its members would wait unseen, and nobody could find their deadlocks.
 //! - Whatever a client would be told beyond its outcome fails the group, and each statement then runs alone.
 
-use super::batch::JOINED_STATEMENTS_MIN;
 use super::measure::Measure;
 use crate::audited::audit_statement;
 use crate::session::Session;
 use crate::state::{BlockState, Ending, Freshness};
-use crate::statements::gathered::{Batch, Gathered};
+use crate::statements::gathered::{Batch, Gathered, JOINED_STATEMENTS_MIN};
 use crate::statements::members::GroupKey;
 use crate::statements::plan::write_of;
 use datafusion::scalar::ScalarValue;

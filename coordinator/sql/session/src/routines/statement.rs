@@ -1,5 +1,6 @@
 //! An SQL statement within a routine: it is prepared once with the variables as its parameters, and its rows are read to their end.
 
+use super::batchable::Batchable;
 use super::scope::Epoch;
 use crate::audited::audit_nested;
 use crate::parse_memory::reserve;
@@ -23,14 +24,14 @@ use parking_lot::Mutex;
 use planner::{Bindable, Memory, TextForm};
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, RowStream, Statement as Text};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use syntax::{Parsed, ast, print, without_passwords};
 use tree::program::assigned;
 use tree::{Expr, ExprKind};
 use types::PgType;
 
 pub struct Statement {
-    parsed: Parsed,
+    parsed: Arc<Parsed>,
     known: Mutex<Option<Arc<Known>>>,
 }
 
@@ -38,6 +39,13 @@ struct Known {
     epoch: Arc<Epoch>,
     variables: Arc<Variables>,
     typed: Typed,
+    batchable: OnceLock<Arc<Batchable>>,
+}
+
+impl Known {
+    fn holds(&self, epoch: &Epoch, variables: &Variables) -> bool {
+        self.epoch.is_like(epoch) && *self.variables == *variables
+    }
 }
 
 /// A query of a routine, for the engine. Its rows keep their types.
@@ -71,7 +79,7 @@ pub struct Answer {
 
 impl Statement {
     pub fn new(parsed: Parsed) -> Statement {
-        Statement { parsed, known: Mutex::default() }
+        Statement { parsed: Arc::new(parsed), known: Mutex::default() }
     }
 
     /// A query gets the limit `rows_max`, so that later rows have no effects and are not locked. Other statements stay as they are.
@@ -162,6 +170,31 @@ impl Statement {
         Ok(Some(Opened { columns, stream, sources, unlocked: None }))
     }
 
+    /// `None` unless it is a write that can wait for a batch, and has run under the same `epoch` and `variables` before.
+    ///
+    /// # Errors
+    /// Of rows that are still on their way to the nodes.
+    pub async fn batchable(
+        &self,
+        session: &mut Session,
+        epoch: &Epoch,
+        variables: &Variables,
+    ) -> Result<Option<Arc<Batchable>>> {
+        let known = self.known.lock().clone();
+        let Some(known) = known.filter(|known| known.holds(epoch, variables)) else { return Ok(None) };
+        let Plan::Write(plan, _) = &known.typed.plan else { return Ok(None) };
+        let is_silent = known.typed.columns.is_none() && self.parsed.warnings.is_empty();
+        if plan.batching.is_none() || !is_silent || !self.parsed.databases.is_empty() {
+            return Ok(None);
+        }
+        if known.batchable.get().is_none() {
+            let prepared = prepared_of(session, &self.parsed, &known.typed);
+            let batchable = Box::pin(Batchable::of(session, prepared, plan, &self.parsed, &known.variables)).await?;
+            known.batchable.get_or_init(|| Arc::new(batchable));
+        }
+        Ok(known.batchable.get().cloned())
+    }
+
     /// Its rows are still to be read.
     pub fn start<'a>(
         &'a self,
@@ -178,7 +211,7 @@ impl Statement {
             begin(&mut session.txn, &mut session.nesting, &self.parsed, !known.as_deref().is_some_and(only_inserts))
                 .await?;
             let epoch = Epoch::of(&mut session.txn).await;
-            let known = match known.filter(|known| known.epoch.is_like(&epoch) && known.variables == *variables) {
+            let known = match known.filter(|known| known.holds(&epoch, variables)) {
                 Some(known) => known,
                 None => {
                     let declared = variables.all.iter().map(|variable| Some(variable.ty.clone())).collect::<Vec<_>>();
@@ -187,6 +220,7 @@ impl Statement {
                         epoch,
                         typed: typed.map_err(Error::without_location)?,
                         variables: Arc::clone(variables),
+                        batchable: OnceLock::new(),
                     });
                     *self.known.lock() = Some(Arc::clone(&known));
                     known
@@ -214,7 +248,8 @@ pub fn nameless(types: Vec<PgType>) -> Variables {
     Variables { all, numbered_count, ..Variables::default() }
 }
 
-async fn begin(txn: &mut TransactionState, nesting: &mut Nesting, parsed: &Parsed, may_read: bool) -> Result<()> {
+/// What comes before each statement of a routine, and before a batch of them.
+pub async fn begin(txn: &mut TransactionState, nesting: &mut Nesting, parsed: &Parsed, may_read: bool) -> Result<()> {
     use ast::TransactionStmt::{Begin, Commit, Release, Rollback, RollbackTo, Savepoint, Start};
     if let ast::Statement::Copy(_)
     | ast::Statement::Transaction(
@@ -234,13 +269,8 @@ async fn begin(txn: &mut TransactionState, nesting: &mut Nesting, parsed: &Parse
     nesting.refresh_within_routine(txn, may_read).await
 }
 
-async fn executed(
-    session: &mut Session,
-    parsed: &Parsed,
-    Known { variables, typed, .. }: &Known,
-    values: Vec<ScalarValue>,
-) -> Result<Outcome> {
-    let prepared = Prepared {
+fn prepared_of(session: &Session, parsed: &Parsed, typed: &Typed) -> Prepared {
+    Prepared {
         statement: Text {
             text: without_passwords(&parsed.text).into(),
             request: None,
@@ -253,7 +283,16 @@ async fn executed(
         made_us: session.server.clock.now_us(),
         known_id: Arc::default(),
         body: None,
-    };
+    }
+}
+
+async fn executed(
+    session: &mut Session,
+    parsed: &Parsed,
+    Known { variables, typed, .. }: &Known,
+    values: Vec<ScalarValue>,
+) -> Result<Outcome> {
+    let prepared = prepared_of(session, parsed, typed);
     if matches!(parsed.statement.as_ddl(), Some(ast::DdlStmt::CreateTable(_))) && !variables.is_empty() {
         // As an extension, a name that PostgreSQL finds ambiguous here means the column.
         let conflict = if variables.conflict == Conflict::Error { Conflict::UseColumn } else { variables.conflict };

@@ -1,6 +1,6 @@
 //! AFTER triggers, from the moment their rows are written until the statement is done.
 
-use super::function::is_selected;
+use super::function::{Backlog, is_selected};
 use super::queue::{Queue, QueuedRows};
 use super::transition::Transitions;
 use crate::context::{Reply, Session};
@@ -144,6 +144,13 @@ async fn run_for_each(
         let waits = session.state().pending_keys.lock().timing.defers_trigger(&function.trigger);
         selected.push((own?, waits.then(|| Arc::new((function.clone(), records.clone())))));
     }
+    // The last call runs the writes that all have gathered. Foreign keys that act between the calls would miss them.
+    let may_gather = last_before_keys.is_none() && functions.iter().all(|function| function.runs_like(first));
+    let last_rows = selected.iter().enumerate().filter(|(_, (_, deferred))| deferred.is_none());
+    let last_rows = last_rows.filter_map(|(at, (selected, _))| {
+        (0..rows.count()).rfind(|row| is_selected(selected.as_ref(), *row)).map(|row| (row, at))
+    });
+    let (last_call, mut backlog) = (last_rows.max(), Backlog::default());
     for row in 0..rows.count() {
         for (at, (function, (selected, deferred))) in functions.iter().zip(&selected).enumerate() {
             match deferred {
@@ -151,7 +158,8 @@ async fn run_for_each(
                 Some(batch) => super::deferred::defer(session, batch, row).await?,
                 None => {
                     session.state().transition = transitions.of(function).await?;
-                    function.run(session, &records, row).await?;
+                    backlog.may_stay = may_gather && last_call != Some((row, at));
+                    function.run_with(session, &records, row, &mut backlog).await?;
                 }
             }
             if last_before_keys == Some(at) {

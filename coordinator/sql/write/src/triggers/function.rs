@@ -13,6 +13,7 @@ use functions::error::to_error;
 use futures::future::BoxFuture;
 use lowering::Surroundings;
 use proto::Result;
+use std::any::Any;
 use std::sync::Arc;
 use syntax::lexer::{Kind, Lexer};
 
@@ -22,6 +23,15 @@ const STRINGS_DEPTH_MAX: usize = 4;
 pub type Records = [ColumnarValue; 2];
 /// The rows for which WHEN is true; `None` without a condition.
 pub type Selected = Option<BooleanArray>;
+
+/// The writes that consecutive calls of triggers have gathered, and that have yet to run.
+#[derive(Default)]
+pub struct Backlog {
+    /// In the session's own form.
+    pub writes: Option<Box<dyn Any + Send>>,
+    /// Another call follows under the same role and settings, so the current one need not run them.
+    pub may_stay: bool,
+}
 
 #[derive(Clone)]
 pub(super) struct RowFunction {
@@ -46,8 +56,14 @@ pub trait TriggerBody: Send + Sync {
     fn selected<'a>(&'a self, session: &'a mut Session, rows: &'a Records, count: usize) -> Reply<'a, Selected>;
     /// The records that it returns for all rows at once, unless it needs the session.
     fn run_batch(&self, around: &Surroundings, rows: &Records, count: usize) -> Result<(ArrayRef, Selected)>;
-    /// The record that it returns for one row.
-    fn run<'a>(&'a self, session: &'a mut Session, rows: &'a Records, row: usize) -> Reply<'a, ArrayRef>;
+    /// The record that it returns for one row. An error has the context of the function that has caused it.
+    fn run<'a>(
+        &'a self,
+        session: &'a mut Session,
+        rows: &'a Records,
+        row: usize,
+        backlog: &'a mut Backlog,
+    ) -> Reply<'a, ArrayRef>;
 }
 
 impl RowFunction {
@@ -105,15 +121,33 @@ impl RowFunction {
     /// # Errors
     /// Those of the function.
     pub async fn run(&self, session: &mut Session, records: &Records, row: usize) -> Result<ArrayRef> {
+        self.run_with(session, records, row, &mut Backlog::default()).await
+    }
+
+    /// As [`RowFunction::run`], for one of several calls that gather their writes.
+    pub async fn run_with(
+        &self,
+        session: &mut Session,
+        records: &Records,
+        row: usize,
+        backlog: &mut Backlog,
+    ) -> Result<ArrayRef> {
         let keys = session.state().pending_keys.lock().take_noted();
         let fired = std::mem::take(&mut *session.state().fired.lock());
         let depth = *session.triggers_depth();
         *session.triggers_depth() = depth + 1;
-        let returned = self.body.run(session, records, row).await;
+        let returned = self.body.run(session, records, row, backlog).await;
         *session.triggers_depth() = depth;
         session.state().pending_keys.lock().put_back(keys);
         session.state().fired.lock().put_back(fired);
-        returned.map_err(|error| error.context(format!("PL/pgSQL function {}", self.function.signature())))
+        returned
+    }
+
+    /// Whether it may run the writes that the other has gathered.
+    pub fn runs_like(&self, other: &RowFunction) -> bool {
+        let (own, other) = (&self.function, &other.function);
+        let has_same_settings = own.oid == other.oid || !(own.has_environment() || other.has_environment());
+        has_same_settings && own.volatility == 'v' && other.volatility == 'v'
     }
 
     /// The records that a BEFORE trigger which needs no session makes of the rows. A row that it skips is NULL.

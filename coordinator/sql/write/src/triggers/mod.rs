@@ -9,6 +9,7 @@
 //!   sorts before theirs. Then they are postponed, and act on each row in their place among its triggers.
 //! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
 //!   (`RowFunction::run`).
+//! - AFTER triggers may leave writes in a `Backlog` for their later calls. It is empty when anything else runs.
 
 mod deferred;
 mod fired;
@@ -18,7 +19,7 @@ mod transition;
 
 pub use deferred::{DeferredTriggers, has_deferred_triggers, run_deferred_triggers};
 pub use fired::{Fired, run_fired};
-pub use function::{Records, Selected, TriggerBody};
+pub use function::{Backlog, Records, Selected, TriggerBody};
 
 use crate::assign::internal;
 use crate::context::{Scope, Session};

@@ -6,7 +6,8 @@
 //! 3. If it needs no session, `scope::programs` binds all its expressions, and the engine runs it over whole batches, on any node.
 //! 4. Otherwise `steps` executes a `run` for one row, in the transaction of its caller. `values` binds each expression when it is
 //!    first reached, so a body may use a table that it creates. `operations` runs its `sql`, `exceptions` catches
-//!    errors, `loops` and `cursors` read rows one by one, and `rows` collects the result.
+//!    errors, `loops` and `cursors` read rows one by one, and `rows` collects the result. `gathering` decides which writes wait
+//!    for a batch, and until when.
 //! 5. `compiled` keeps the bound `sites` for later runs, and `trigger` fits a body to a table.
 //!
 //! Invariants
@@ -16,6 +17,7 @@
 pub mod compiled;
 mod cursors;
 mod exceptions;
+mod gathering;
 mod loops;
 mod operations;
 mod rows;
@@ -48,7 +50,7 @@ use tree::stack::with_large_stack_async;
 pub async fn run(session: &mut Session, block: &str, start: Location) -> Result<Outcome> {
     let body = Compiled::new(compile::anonymous(&parse_block_at(block, start)?));
     session.nesting.begin_procedure(&mut session.txn).await;
-    let (run, is_nested) = (Run::new(&body, Vec::new())?, session.nesting.procedures_depth > 0);
+    let (run, is_nested) = (Run::new(&body, None, Vec::new())?, session.nesting.procedures_depth > 0);
     if is_nested {
         session.nesting.descend()?;
         let ran = with_large_stack_async(run.finish(session)).await;
@@ -70,8 +72,7 @@ pub async fn call(
     arguments: Vec<ScalarValue>,
 ) -> Result<Option<Vec<ArrayRef>>> {
     let body = session.bodies.plpgsql.of(def, || Ok(Arc::new(Compiled::new(compile::function(def)?))))?;
-    let run = Run::new(&body, arguments)?.finish(session).await;
-    let mut run = run.map_err(|error| error.context(format!("PL/pgSQL function {}", def.signature())))?;
+    let mut run = Run::new(&body, Some(def), arguments)?.finish(session).await?;
     if !def.returns_set {
         // A row that is NULL differs from one whose fields are.
         if let crate::plpgsql::body::Output::Row(slot) = body.output

@@ -4,13 +4,16 @@ use super::compiled::Compiled;
 use super::rows::Rows;
 use super::sites::Sites;
 use crate::plpgsql::body::SlotType;
+use crate::routines::gathered::GatheredWrites;
 use arrow::array::ArrayRef;
+use catalog::FunctionDef;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use lowering::routine::Frame;
 use planner::Memory;
 use proto::{Error, Result};
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
 pub struct Run<'a> {
     pub body: &'a Compiled,
@@ -26,18 +29,39 @@ pub struct Run<'a> {
     pub loops: Vec<Loop>,
     /// What it has returned so far.
     pub rows: Rows,
+    /// The routine that the context of an error names. It becomes another if a write fails which that one has gathered.
+    pub blamed: Option<Arc<FunctionDef>>,
+    pub gathered: GatheredWrites,
+    /// Those of FOUND and ROW_COUNT that wait for the outcome of the last gathered write.
+    pub awaited_slots: Vec<usize>,
+    /// A later run takes over what is gathered at the end.
+    pub has_successor: bool,
 }
 
 impl<'a> Run<'a> {
     /// # Errors
     /// For an input that is not of its slot's type.
-    pub fn new(body: &'a Compiled, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
+    pub fn new(body: &'a Compiled, routine: Option<&Arc<FunctionDef>>, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
         let bases = body.slots.iter().map(|slot| slot.ty.base.clone()).collect::<Vec<_>>();
         let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &bases, 1)?;
         let types = bases.into_iter().zip(&body.slots);
         let types = types.map(|(base, slot)| SlotType { base, domains: slot.ty.domains.clone() }).collect();
-        let (guards, caught, loops, rows) = Default::default();
-        Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, loops, rows })
+        let (guards, caught, loops, rows, gathered, awaited_slots) = Default::default();
+        let (sites, blamed) = (Sites::new(body), routine.cloned());
+        Ok(Run {
+            body,
+            frame,
+            types,
+            sites,
+            guards,
+            caught,
+            loops,
+            rows,
+            blamed,
+            gathered,
+            awaited_slots,
+            has_successor: false,
+        })
     }
 
     pub fn retype(&mut self, slot: usize, ty: SlotType) {

@@ -25,8 +25,9 @@ impl<'a> Run<'a> {
             session.autocommit.forget();
             let depth = session.nesting.procedures_depth;
             session.nesting.procedures_depth += 1;
+            let settings = self.has_successor.then(|| session.txn.variables.clone());
             let ended = loop {
-                let Err(error) = self.steps(session).await else { break Ok(self) };
+                let Err(error) = self.steps(session).await else { break Ok(()) };
                 let Session { txn, cursors, nesting, .. } = session;
                 if let Err(error) = self.catch(txn, cursors, nesting, error).await {
                     self.end_loops(cursors, nesting, 0);
@@ -34,8 +35,16 @@ impl<'a> Run<'a> {
                 }
                 tokio::task::yield_now().await;
             };
+            // The successor would run the writes under the settings with which this run began. Before an error, they
+            // run because one of them may fail first.
+            let hands_over = ended.is_ok() && settings.is_some_and(|settings| settings == session.txn.variables);
+            let written = if hands_over { Ok(()) } else { self.run_gathered(session).await };
             session.nesting.procedures_depth = depth;
-            ended
+            if let Err(error) = written.and(ended) {
+                let context = self.blamed.map(|def| format!("PL/pgSQL function {}", def.signature()));
+                return Err(context.into_iter().fold(error, Error::context));
+            }
+            Ok(self)
         })
     }
 
@@ -43,6 +52,9 @@ impl<'a> Run<'a> {
         let (body, mut work) = (self.body, 0);
         loop {
             let (step, mut value) = (&body.steps[self.frame.at], None);
+            if !self.gathered.is_empty() {
+                self.before_step(session, step).await?;
+            }
             if let Some(site) = step.expression() {
                 value = self.sites.direct_value(site, &self.frame);
                 if value.is_none() {
@@ -61,7 +73,9 @@ impl<'a> Run<'a> {
             match self.frame.step(step, value)? {
                 Flow::Next => retyped.into_iter().for_each(|(slot, ty)| self.retype(slot, ty)),
                 Flow::Session(operation) => {
-                    self.operate(session, operation).await?;
+                    if !self.gather(session, operation).await? {
+                        self.operate(session, operation).await?;
+                    }
                     work += WORK_OF_OTHER_STEP;
                 }
                 Flow::End => return Ok(()),

@@ -5,6 +5,7 @@ use super::run::Run;
 use super::sql::records;
 use crate::plpgsql::body::{Body, Output};
 use crate::plpgsql::compile;
+use crate::routines::gathered::GatheredWrites;
 use crate::routines::scope::{Epoch, Scope};
 use crate::scope::programs;
 use crate::session::Session;
@@ -26,7 +27,7 @@ use tree::signatures::Place;
 use tree::stack::with_large_stack_async;
 use tree::{Expr, ExprKind, RelationName, StoredColumn, Test};
 use types::PgType;
-use write::{Context, Records, Reply, Selected};
+use write::{Backlog, Context, Records, Reply, Selected};
 
 pub struct TriggerBody {
     def: Arc<FunctionDef>,
@@ -120,13 +121,27 @@ impl TriggerBody {
     ///
     /// # Errors
     /// Those of the function; `2F005` when it returns nothing.
-    async fn run_row(&self, session: &mut Session, rows: &Records, row: usize) -> Result<ArrayRef> {
+    async fn run_row(
+        &self,
+        session: &mut Session,
+        rows: &Records,
+        row: usize,
+        backlog: &mut Backlog,
+    ) -> Result<ArrayRef> {
         let records = rows.iter().map(|records| match records {
             ColumnarValue::Array(records) => ScalarValue::Struct(Arc::new(records.as_struct().slice(row, 1))),
             ColumnarValue::Scalar(record) => record.clone(),
         });
         let inputs = records.chain(self.constants.iter().cloned()).collect();
-        let run = Run::new(&self.body, inputs)?.finish(session).await?;
+        let mut run = Run::new(&self.body, Some(&self.def), inputs)?;
+        if let Some(writes) = backlog.writes.take() {
+            run.gathered = *writes.downcast::<GatheredWrites>().expect("an earlier call has left them");
+        }
+        run.has_successor = backlog.may_stay;
+        let run = run.finish(session).await?;
+        if !run.gathered.is_empty() {
+            backlog.writes = Some(Box::new(run.gathered));
+        }
         let Output::Slots(slots) = &self.body.output else {
             return Err(Error::internal("a trigger returns one record"));
         };
@@ -180,12 +195,18 @@ impl write::TriggerBody for TriggerBody {
         Ok((routine.run(inputs.collect(), count, selected.as_ref(), around)?, selected))
     }
 
-    fn run<'a>(&'a self, session: &'a mut dyn Context, rows: &'a Records, row: usize) -> Reply<'a, ArrayRef> {
+    fn run<'a>(
+        &'a self,
+        session: &'a mut dyn Context,
+        rows: &'a Records,
+        row: usize,
+        backlog: &'a mut Backlog,
+    ) -> Reply<'a, ArrayRef> {
         let session = Session::behind(session);
         Box::pin(async move {
             let caller = session.nesting.enter_function(&mut session.txn, &self.def)?;
             let parts = std::mem::take(&mut session.nesting.parts);
-            let returned = with_large_stack_async(Box::pin(self.run_row(session, rows, row))).await;
+            let returned = with_large_stack_async(Box::pin(self.run_row(session, rows, row, backlog))).await;
             session.nesting.parts = parts;
             session.nesting.leave_function(&mut session.txn, caller).and(returned)
         })
