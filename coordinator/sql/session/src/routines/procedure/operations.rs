@@ -1,8 +1,6 @@
 //! The steps that only a session can do: SQL statements, savepoints and notices.
 
-use super::exceptions::diagnostic;
 use super::run::Run;
-use crate::commands::savepoint;
 use crate::plpgsql::body::{Operation, SlotType, Sql};
 use crate::routines::scope::Scope;
 use crate::routines::statement::{Answer, Statement};
@@ -11,6 +9,7 @@ use crate::state::{Ending, Opener};
 use arrow::array::Array;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
+use lowering::routine::diagnostic;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use syntax::ast;
@@ -56,14 +55,8 @@ impl Run<'_> {
             Operation::Notice { level, raise } => {
                 client.notice(txn, notice(level, self.frame.report(raise)?, raise.code.is_some()))
             }
-            Operation::Guard(_) => self.guards.push((number, savepoint::open_unnamed(txn).await?, self.loops.len())),
-            Operation::Release => {
-                // The guard stays until the rows have reached the nodes, so it catches their errors.
-                if let Some((_, savepoint, _)) = self.guards.last().copied() {
-                    savepoint::flush_and_release(txn, savepoint).await?;
-                }
-                self.guards.pop();
-            }
+            Operation::Guard(guard) => self.begin_guard(txn, number, guard).await?,
+            Operation::Release => self.end_guard(txn).await?,
             Operation::RaiseAgain { guard } => return Err(self.caught[guard].clone()),
             Operation::Diagnose { guard, item, slot } => {
                 self.frame.set(*slot, diagnostic(&self.caught[guard], item)?.into())

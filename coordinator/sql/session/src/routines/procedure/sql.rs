@@ -64,7 +64,7 @@ impl Run<'_> {
                     .get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse()), *rows_max))
                     .clone()?;
                 let variables = self.body.variables(*visible, &self.types, parameter_type);
-                let values = self.parameters(&variables, *visible)?;
+                let values = self.parameters_of(&sql.text, &variables, *visible)?;
                 (statements, variables, values)
             }
             Sql::Computed { text, using } => {

@@ -55,10 +55,12 @@ impl<'a> Run<'a> {
             if !self.gathered.is_empty() {
                 self.before_step(session, step).await?;
             }
-            if let Some(site) = step.expression() {
+            if let Some(site) = step.expression()
+                && !self.edit_directly(step, site)
+            {
                 value = self.sites.direct_value(site, &self.frame);
                 if value.is_none() {
-                    value = Some(self.value(session, site).await?);
+                    value = self.value_for(session, step, site).await?;
                     work += WORK_OF_OTHER_STEP;
                 }
             }
