@@ -154,14 +154,6 @@ impl Statement {
         values: Vec<ScalarValue>,
     ) -> Result<Option<Opened>> {
         let query = if let ast::Statement::Select(query) = self.command() { Some(&**query) } else { None };
-        if let Some(query) = query.filter(|query| !query.locks.is_empty()) {
-            begin(&mut session.txn, &mut session.nesting, &self.parsed, true).await?;
-            let types = variables.all.iter().map(|variable| variable.ty.clone()).collect();
-            let locked = Box::pin(cursor_locks::open_locked(session, query, types, variables, &values)).await;
-            if let Some(locked) = locked.map_err(Error::without_location)? {
-                return Ok(Some(locked));
-            }
-        }
         let (Outcome::Rows { columns, stream, .. }, _) = self.start(session, variables, values).await? else {
             return Ok(None);
         };

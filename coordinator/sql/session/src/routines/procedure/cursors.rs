@@ -34,10 +34,7 @@ impl Run<'_> {
         }
         let may_commit = std::mem::take(&mut session.nesting.may_commit);
         session.nesting.begin_opening();
-        let mut opened = Ok(None);
-        if opening.scrollable != Some(true) {
-            opened = statement.open_unlocked(session, &variables, &values, 0).await;
-        }
+        let mut opened = statement.open_unlocked(session, &variables, &values, 0).await;
         if matches!(opened, Ok(None)) {
             opened = statement.open(session, &variables, values).await;
         }
