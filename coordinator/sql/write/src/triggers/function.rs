@@ -27,8 +27,8 @@ pub type Selected = Option<BooleanArray>;
 /// The writes that consecutive calls of triggers have gathered, and that have yet to run.
 #[derive(Default)]
 pub struct Backlog {
-    /// In the session's own form.
-    pub writes: Option<Box<dyn Any + Send>>,
+    /// The writes in the session's own form, with whatever else the last call has left for the next.
+    pub left: Option<Box<dyn Any + Send>>,
     /// Another call follows under the same role and settings, so the current one need not run them.
     pub may_stay: bool,
 }

@@ -34,7 +34,7 @@ pub struct Run<'a> {
     pub gathered: GatheredWrites,
     /// Those of FOUND and ROW_COUNT that wait for the outcome of the last gathered write.
     pub awaited_slots: Vec<usize>,
-    /// A later run takes over what is gathered at the end.
+    /// A later run takes over what is gathered at the end. It becomes false there if this one has changed a setting.
     pub has_successor: bool,
 }
 

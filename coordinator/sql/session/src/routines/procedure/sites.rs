@@ -44,6 +44,18 @@ impl Sites {
         Sites { used: body.sites.iter().map(|_| None).collect(), generation: 0, epoch: None, scope: None }
     }
 
+    /// Goes on with what another run has found valid. The session has done nothing since that ended.
+    pub fn take_over(&mut self, earlier: Sites, is_same_body: bool, has_same_types: bool) {
+        if is_same_body {
+            *self = earlier;
+        } else {
+            (self.epoch, self.scope) = (earlier.epoch, earlier.scope);
+        }
+        if !has_same_types {
+            self.recheck();
+        }
+    }
+
     pub fn direct_value(&self, site: usize, frame: &Frame) -> Option<ColumnarValue> {
         let used = self.used[site].as_ref().filter(|used| used.generation == self.generation)?;
         used.computation.as_ref()?.expression().direct_value(frame)

@@ -37,8 +37,8 @@ impl<'a> Run<'a> {
             };
             // The successor would run the writes under the settings with which this run began. Before an error, they
             // run because one of them may fail first.
-            let hands_over = ended.is_ok() && settings.is_some_and(|settings| settings == session.txn.variables);
-            let written = if hands_over { Ok(()) } else { self.run_gathered(session).await };
+            self.has_successor = ended.is_ok() && settings.is_some_and(|settings| settings == session.txn.variables);
+            let written = if self.has_successor { Ok(()) } else { self.run_gathered(session).await };
             session.nesting.procedures_depth = depth;
             if let Err(error) = written.and(ended) {
                 let context = self.blamed.map(|def| format!("PL/pgSQL function {}", def.signature()));

@@ -2,8 +2,9 @@
 
 use super::compiled::Compiled;
 use super::run::Run;
+use super::sites::Sites;
 use super::sql::records;
-use crate::plpgsql::body::{Body, Output};
+use crate::plpgsql::body::{Body, Output, SlotType};
 use crate::plpgsql::compile;
 use crate::routines::gathered::GatheredWrites;
 use crate::routines::scope::{Epoch, Scope};
@@ -20,7 +21,7 @@ use functions::sequences::changes_sequence;
 use futures::future::BoxFuture;
 use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
-use proto::{Error, Result};
+use proto::{Error, Result, Shortcut};
 use std::sync::Arc;
 use tree::program::field;
 use tree::signatures::Place;
@@ -42,6 +43,15 @@ pub struct TriggerBody {
     epoch: Arc<Epoch>,
     reads_clock: bool,
     may_draw: bool,
+}
+
+/// What a call leaves for the next one, which follows at once under the same settings.
+struct EarlierCall {
+    gathered: GatheredWrites,
+    body: Arc<Compiled>,
+    sites: Sites,
+    /// Those of its slots at its end.
+    types: Vec<SlotType>,
 }
 
 fn row_type(table: &TableDef) -> PgType {
@@ -134,18 +144,23 @@ impl TriggerBody {
         });
         let inputs = records.chain(self.constants.iter().cloned()).collect();
         let mut run = Run::new(&self.body, Some(&self.def), inputs)?;
-        if let Some(writes) = backlog.writes.take() {
-            run.gathered = *writes.downcast::<GatheredWrites>().expect("an earlier call has left them");
+        if let Some(left) = backlog.left.take() {
+            let EarlierCall { gathered, body, sites, types } =
+                *left.downcast::<EarlierCall>().expect("an earlier call has left it");
+            run.gathered = gathered;
+            if session.txn.variables.shortcuts().allows(Shortcut::RoutineCache) {
+                run.sites.take_over(sites, Arc::ptr_eq(&body, &self.body), types == run.types);
+            }
         }
         run.has_successor = backlog.may_stay;
-        let run = run.finish(session).await?;
-        if !run.gathered.is_empty() {
-            backlog.writes = Some(Box::new(run.gathered));
+        let Run { frame, gathered, sites, types, has_successor, .. } = run.finish(session).await?;
+        if has_successor {
+            backlog.left = Some(Box::new(EarlierCall { gathered, body: Arc::clone(&self.body), sites, types }));
         }
         let Output::Slots(slots) = &self.body.output else {
             return Err(Error::internal("a trigger returns one record"));
         };
-        held_as(&run.frame.value(slots[0])?.to_array().map_err(to_error)?, &self.row)
+        held_as(&frame.value(slots[0])?.to_array().map_err(to_error)?, &self.row)
     }
 }
 
