@@ -12,6 +12,7 @@ const FIRST_ROWS: u64 = 2000;
 const AWAITED_ROWS: u64 = 100;
 const BATCH_ROWS: u64 = 500;
 const INSERT: &str = "INSERT INTO readings VALUES ($1, $2, $3)";
+const OVERWRITE: &str = "ON CONFLICT (sensor, time) DO UPDATE SET value = excluded.value";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Case {
@@ -23,9 +24,10 @@ pub enum Case {
     /// A pipeline of the prepared statement with this name. Without a name, each statement is parsed anew.
     Many(&'static str),
     OneText,
+    Arrays,
 }
 
-pub const CASES: [(&str, Case); 11] = [
+pub const CASES: [(&str, Case); 12] = [
     ("`SELECT` by key", Case::Select),
     ("`INSERT` of one row", Case::Insert),
     ("`UPDATE` by key", Case::Update),
@@ -37,6 +39,7 @@ pub const CASES: [(&str, Case); 11] = [
     ("the same with `ON CONFLICT DO UPDATE`", Case::Many("upsert")),
     ("the same into a table with a `CHECK`", Case::Many("checked")),
     ("500 rows in one text, `ON CONFLICT DO NOTHING`", Case::OneText),
+    ("500 rows in three arrays, `ON CONFLICT DO UPDATE`", Case::Arrays),
 ];
 
 pub struct Client<'a> {
@@ -53,7 +56,9 @@ impl<'a> Client<'a> {
         wire.parse("update", "UPDATE readings SET value = $3 WHERE sensor = $1 AND time = $2");
         wire.parse("insert", INSERT);
         wire.parse("ignore", &format!("{INSERT} ON CONFLICT DO NOTHING"));
-        wire.parse("upsert", &format!("{INSERT} ON CONFLICT (sensor, time) DO UPDATE SET value = excluded.value"));
+        wire.parse("upsert", &format!("{INSERT} {OVERWRITE}"));
+        let arrays = "unnest($1::int[], $2::timestamptz[], $3::float8[])";
+        wire.parse("arrays", &format!("INSERT INTO readings SELECT * FROM {arrays} {OVERWRITE}"));
         wire.parse("checked", &INSERT.replace("readings", "checked_readings"));
         wire.sync()?;
         let mut client = Client { wire, inserted, last_stored: 0 };
@@ -82,6 +87,13 @@ impl<'a> Client<'a> {
                     self.new_rows(BATCH_ROWS).map(|[sensor, time, value]| format!("({sensor}, '{time}', {value})"));
                 let rows = rows.collect::<Vec<_>>().join(", ");
                 (self.wire.query(&format!("INSERT INTO readings VALUES {rows} ON CONFLICT DO NOTHING"))?, BATCH_ROWS)
+            }
+            Case::Arrays => {
+                let rows = self.new_rows(BATCH_ROWS).collect::<Vec<_>>();
+                let column =
+                    |at: usize| rows.iter().map(|row| format!("\"{}\"", row[at])).collect::<Vec<_>>().join(",");
+                self.wire.execute("arrays", &[0, 1, 2].map(|at| format!("{{{}}}", column(at))));
+                (self.wire.sync()?, BATCH_ROWS)
             }
         };
         ensure!(counted == expected, "the server counts {counted} rows instead of {expected}");
