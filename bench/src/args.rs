@@ -55,15 +55,6 @@ pub struct LargeArgs {
 }
 
 #[derive(Parser)]
-pub struct ForeignKeysArgs {
-    /// Rows for each of the four tables.
-    #[arg(long, default_value_t = 25_000, value_parser = clap::value_parser!(u32).range(1..))]
-    pub rows: u32,
-    #[command(flatten)]
-    pub place: PlaceArgs,
-}
-
-#[derive(Parser)]
 pub struct PgbenchArgs {
     /// Connections that write at the same time.
     #[arg(long, value_delimiter = ',', default_value = "4,16")]

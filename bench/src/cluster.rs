@@ -260,7 +260,11 @@ pub async fn until_idle(ids: &[u32]) -> Result<()> {
 
 /// The process of PostgreSQL that serves a client.
 pub async fn backend_id(client: &Client) -> Result<u32> {
-    let id: u32 = value(client, "SELECT pg_backend_pid()").await?.parse()?;
+    local_backend(value(client, "SELECT pg_backend_pid()").await?.parse()?)
+}
+
+/// Returns the id, if it is that of a process of PostgreSQL here.
+pub fn local_backend(id: u32) -> Result<u32> {
     let program = std::fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
     ensure!(program.starts_with("post"), "PostgreSQL must run on this machine, and not in a container of its own");
     Ok(id)

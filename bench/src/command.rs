@@ -2,11 +2,12 @@
 
 use crate::application::ApplicationArgs;
 use crate::args::{
-    AggregatesArgs, EventsArgs, ForeignKeysArgs, LargeArgs, LinesArgs, LiveArgs, MetricsArgs, PgbenchArgs, PlaceArgs,
-    ReplicasArgs, ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
+    AggregatesArgs, EventsArgs, LargeArgs, LinesArgs, LiveArgs, MetricsArgs, PgbenchArgs, PlaceArgs, ReplicasArgs,
+    ScaleArgs, ScaleOutArgs, ScansArgs, TsbsArgs,
 };
 use crate::changes::ChangesArgs;
 use crate::commits::CommitsArgs;
+use crate::everyday::EverydayArgs;
 use crate::folder::{FolderArgs, TpchArgs};
 use crate::growth::GrowthArgs;
 use crate::lookups::LookupsArgs;
@@ -53,8 +54,10 @@ pub enum Command {
     ScaleOut(ScaleOutArgs),
     /// What more tables, chunks, roles and clients cost, in processor time.
     Growth(GrowthArgs),
-    /// What pages, queues, range joins, subqueries and short statements cost, in processor time.
+    /// What pages, queues, range joins and subqueries cost, in processor time.
     Lookups(LookupsArgs),
+    /// Routines, triggers, an ORM's statements and other ordinary work at two sizes, over PostgreSQL's processor time.
+    Everyday(EverydayArgs),
     /// What small commits of one client and of many cost on three servers, beside a PostgreSQL with a synchronous standby.
     Commits(CommitsArgs),
     /// Logical replication: its cost for commits, its delay and its rate; and the rate of `import --follow`.
@@ -77,8 +80,6 @@ pub enum Command {
     Import(PlaceArgs),
     /// History from InfluxDB, Prometheus and an export: the time and memory of its import, kills, and queries afterwards.
     MovingIn(MovingInArgs),
-    /// Processor time for single-row INSERTs with and without foreign keys.
-    ForeignKeys(ForeignKeysArgs),
     /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.
     Large(LargeArgs),
     /// Bytes a second of the vector kernels and of their scalar twins, next to the bandwidth of memory.

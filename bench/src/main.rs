@@ -2,12 +2,13 @@
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
-//! joins, `lines` ingest by line protocol, `import` that of files, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
+//! joins, `lines` ingest by line protocol, `import` that of files, `large` jobs larger than memory.
 //! `scale-out` shows what more servers cost a request. `live` queries rows as they arrive, and `metrics` measures remote write and PromQL.
 //! `growth` shows what more tables, chunks, roles and clients cost, and `lookups` what small queries cost. `changes` measures replication.
 //! `folder` runs a benchmark from elsewhere, such as TPC-H. `rules` shows what rule files cost, and how soon alerts arrive.
 //! `application` keeps weeks of readings, and asks for another series each time. `moving-in` imports from InfluxDB and Prometheus.
 //! `positions` joins positions with fences, and searches vectors. `size` operates a cluster with billions of rows.
+//! `everyday` times routines, triggers and the statements of ORMs beside PostgreSQL.
 //! `tiers` measures chunks in a bucket, and `shortcuts` what each shortcut gains. `--baseline` compares two binaries.
 //!
 //! It is not a test, and it speaks what clients speak. Only `kernels` and `scans` call our vector loops directly.
@@ -26,9 +27,9 @@ mod cluster;
 mod command;
 mod commits;
 mod dashboard;
+mod everyday;
 mod flamegraph;
 mod folder;
-mod foreign_keys;
 mod growth;
 mod http;
 mod import;
@@ -40,6 +41,7 @@ mod lookups;
 mod metrics;
 mod moving_in;
 mod paired;
+mod paragraphs;
 mod peers;
 mod pgbench;
 mod positions;
@@ -90,7 +92,6 @@ async fn main() -> Result<()> {
         Command::Lines(args) => lines::run(&args).await,
         Command::Import(args) => import::run(&args).await,
         Command::MovingIn(args) => moving_in::run(&args).await,
-        Command::ForeignKeys(args) => foreign_keys::run(&args).await,
         Command::Kernels => {
             kernels::run();
             Ok(())
@@ -101,6 +102,7 @@ async fn main() -> Result<()> {
         Command::ScaleOut(args) => scale_out::run(&args).await,
         Command::Growth(args) => growth::run(&args).await,
         Command::Lookups(args) => lookups::run(&args).await,
+        Command::Everyday(args) => everyday::run(&args).await,
         Command::Commits(args) => commits::run(&args).await,
         Command::Changes(args) => changes::run(&args).await,
         Command::Pgbench(args) => pgbench::run(&args).await,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 const TIMED_ROUNDS_MIN: usize = 3;
 /// A process's clock lacks the current time slices of its running threads, so they get this long to fall asleep.
-const PAUSE: Duration = Duration::from_millis(2);
+pub const PAUSE: Duration = Duration::from_millis(2);
 
 /// The mean processor time of a request on each side, whose processes are `ids`. The first round is not timed.
 ///

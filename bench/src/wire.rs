@@ -1,7 +1,8 @@
-//! A blocking client of PostgreSQL's protocol, for what `tokio_postgres` cannot send: pipelines and replication.
+//! A blocking client of PostgreSQL's protocol, for what `tokio_postgres` cannot send: pipelines, parameters as text, and replication.
 
+use crate::answers::Row;
 use anyhow::{Result, ensure};
-use bytes::BufMut;
+use bytes::{Buf, BufMut};
 use std::io::{BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
@@ -10,6 +11,8 @@ pub struct Wire {
     unsent: Vec<u8>,
     /// The body of the last message that was read.
     pub body: Vec<u8>,
+    /// In PostgreSQL, this is the process that serves the connection.
+    pub backend_id: u32,
 }
 
 impl Wire {
@@ -17,7 +20,8 @@ impl Wire {
     pub fn connect(addr: SocketAddr, settings: &str) -> Result<Wire> {
         let socket = TcpStream::connect(addr)?;
         socket.set_nodelay(true)?;
-        let mut wire = Wire { socket: BufReader::with_capacity(1 << 16, socket), unsent: Vec::new(), body: Vec::new() };
+        let socket = BufReader::with_capacity(1 << 16, socket);
+        let mut wire = Wire { socket, unsent: Vec::new(), body: Vec::new(), backend_id: 0 };
         wire.send(b"", format!("\0\x03\0\0user\0postgres\0{settings}\0").as_bytes())?;
         ensure!(wire.read()? == b'R' && wire.body == [0; 4], "{addr} asks for a password");
         wire.until_ready()?;
@@ -26,8 +30,28 @@ impl Wire {
 
     /// Returns how many rows the command tags count.
     pub fn query(&mut self, sql: &str) -> Result<u64> {
-        self.send(b"Q", format!("{sql}\0").as_bytes())?;
+        self.send_query(sql)?;
         self.until_ready()
+    }
+
+    pub fn send_query(&mut self, sql: &str) -> Result<()> {
+        self.send(b"Q", format!("{sql}\0").as_bytes())
+    }
+
+    /// Reads the rows and the command tags that answer a query or a Sync. A line of a `COPY` is a row of one value.
+    pub fn answer(&mut self) -> Result<(Vec<Row>, Row)> {
+        let (mut rows, mut tags, mut copied) = (Vec::new(), Vec::new(), Vec::new());
+        loop {
+            match self.read()? {
+                b'D' => rows.push(values(&self.body)),
+                b'd' => copied.extend_from_slice(&self.body),
+                b'C' => tags.push(Some(self.tag()?.to_owned())),
+                b'Z' => break,
+                _ => {}
+            }
+        }
+        rows.extend(str::from_utf8(&copied)?.lines().map(|line| vec![Some(line.to_owned())]));
+        Ok((rows, tags))
     }
 
     /// Queues a Parse message.
@@ -84,12 +108,25 @@ impl Wire {
         loop {
             match self.read()? {
                 b'Z' => return Ok(rows),
-                b'C' => {
-                    let last = str::from_utf8(&self.body)?.trim_end_matches('\0').rsplit(' ').next();
-                    rows += last.and_then(|count| count.parse().ok()).unwrap_or(0);
-                }
+                b'C' => rows += self.tag()?.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0),
+                b'K' => self.backend_id = self.body.as_slice().get_u32(),
                 _ => {}
             }
         }
     }
+
+    fn tag(&self) -> Result<&str> {
+        Ok(str::from_utf8(&self.body)?.trim_end_matches('\0'))
+    }
+}
+
+/// The values of a DataRow message.
+fn values(mut body: &[u8]) -> Row {
+    let count = body.get_u16();
+    let value = |_| {
+        // A NULL has the length -1.
+        let length = usize::try_from(body.get_i32()).ok()?;
+        Some(String::from_utf8_lossy(&body.copy_to_bytes(length)).into_owned())
+    };
+    (0..count).map(value).collect()
 }

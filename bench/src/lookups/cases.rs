@@ -1,6 +1,6 @@
 //! The tables and queries of the cases. Every query has exactly one right answer, in one order.
 
-use Query::{Fixed, Prepared, Resizing, Varying};
+use Query::{Fixed, Resizing, Varying};
 
 pub struct Tables {
     pub create: &'static str,
@@ -28,8 +28,6 @@ pub enum Query {
         runs_max: u32,
         text: fn(u32) -> String,
     },
-    /// Returns integers, if anything. `$1` cycles from 1 to the size.
-    Prepared(&'static str),
 }
 
 const DEFAULT: Tables = Tables {
@@ -111,15 +109,13 @@ pub const CHUNKS: Tables = Tables {
 pub const JOINS: Tables = Tables {
     create: "CREATE TABLE positions (truck integer, time timestamptz, km float8, PRIMARY KEY (truck, time));
         CREATE TABLE tariffs (id integer PRIMARY KEY, begins timestamptz, ends timestamptz);
-        CREATE TABLE tours (truck integer, begins timestamptz, ends timestamptz);
-        CREATE TABLE prices (id integer PRIMARY KEY, price numeric)",
+        CREATE TABLE tours (truck integer, begins timestamptz, ends timestamptz)",
     hypertable: Some(("positions", "7 days")),
     fill: "INSERT INTO positions SELECT truck, to_timestamp(i * 1800), i * 15 + truck
             FROM generate_series(0, 999) i, generate_series(1, :size) truck;
         INSERT INTO tariffs SELECT i, to_timestamp(i * 1800), to_timestamp(i * 1800 + 1799) FROM generate_series(0, 999) i;
         INSERT INTO tours SELECT truck, to_timestamp(i * 7200), to_timestamp(i * 7200 + 7199)
-            FROM generate_series(0, 249) i, generate_series(1, :size) truck;
-        INSERT INTO prices SELECT i, 50 + i * i % 97 * 0.25 FROM generate_series(1, 3000) i",
+            FROM generate_series(0, 249) i, generate_series(1, :size) truck",
     size: 200,
     shows_growth: false,
     queries: &[
@@ -156,15 +152,6 @@ pub const JOINS: Tables = Tables {
             ),
         ),
         (
-            "recursion of 3,000 steps by key",
-            Fixed(
-                "WITH RECURSIVE smoothed (id, mean) AS (
-                    SELECT id, price FROM prices WHERE id = 1
-                    UNION ALL SELECT p.id, round(0.9 * mean + 0.1 * price, 4) FROM smoothed s JOIN prices p ON p.id = s.id + 1)
-                SELECT count(*), sum(mean) FROM smoothed",
-            ),
-        ),
-        (
             "loose index scan, 200 steps",
             Fixed(
                 "WITH RECURSIVE latest AS (
@@ -198,19 +185,6 @@ pub const LOGS: Tables = Tables {
             format!("SELECT * FROM journal WHERE to_tsvector('english', line) @@ {word} ORDER BY time")
         }),
     )],
-};
-
-pub const SHORT: Tables = Tables {
-    create: "CREATE TABLE stock (id integer PRIMARY KEY, pieces integer)",
-    fill: "INSERT INTO stock SELECT i, 7 * i FROM generate_series(1, :size) i",
-    size: 100,
-    shows_growth: false,
-    queries: &[
-        ("`SELECT 1`", Prepared("SELECT 1")),
-        ("`SELECT` by key", Prepared("SELECT pieces FROM stock WHERE id = $1")),
-        ("`UPDATE` by key", Prepared("UPDATE stock SET pieces = pieces + 1 WHERE id = $1")),
-    ],
-    ..DEFAULT
 };
 
 fn upsert(run: u32) -> String {

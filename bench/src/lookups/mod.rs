@@ -9,13 +9,12 @@ use crate::baseline::{Pair, SIDES};
 use crate::cluster::{Cluster, Mode, backend_id, until_idle, used_ms};
 use crate::load::{connect, value};
 use crate::paired::{self, Run};
-use crate::servers::{Servers, VOTERS};
 use anyhow::{Context, Result, ensure};
 use cases::{Query, Tables};
 use clap::{Parser, ValueEnum, value_parser};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use tokio_postgres::{Client, SimpleQueryMessage, Statement};
+use tokio_postgres::{Client, SimpleQueryMessage};
 
 /// These fill caches, and are not counted.
 const WARM_RUNS: u32 = 3;
@@ -55,7 +54,6 @@ enum Case {
     Chunks,
     Joins,
     Logs,
-    Short,
     Pgbench,
 }
 
@@ -68,7 +66,6 @@ impl Case {
             Case::Chunks => Some(cases::CHUNKS),
             Case::Joins => Some(cases::JOINS),
             Case::Logs => Some(Tables { size: args.log_lines, ..cases::LOGS }),
-            Case::Short => Some(cases::SHORT),
             Case::Pgbench => None,
         }
     }
@@ -85,10 +82,9 @@ pub async fn run(args: &LookupsArgs) -> Result<()> {
     println!("|---|---:|---:|---:|---:|---:|");
     let mut failed = Vec::new();
     for case in cases {
-        let outcome = match (case, case.tables(args)) {
-            (Case::Short, _) => short(args).await,
-            (_, Some(tables)) => compare(args, &tables).await,
-            (_, None) => pgbench(args).await,
+        let outcome = match case.tables(args) {
+            Some(tables) => compare(args, &tables).await,
+            None => pgbench(args).await,
         };
         failed.extend(outcome.err().map(|error| format!("{case:?}: {error:#}")));
     }
@@ -102,7 +98,7 @@ pub async fn run(args: &LookupsArgs) -> Result<()> {
 async fn compare(args: &LookupsArgs, tables: &Tables) -> Result<()> {
     let tenth = if tables.shows_growth { on_embedded(args, tables, tables.size / 10).await? } else { Vec::new() };
     let ours = on_embedded(args, tables, tables.size).await?;
-    report(tables, "", &ours, &on_postgres(args, tables).await?, &tenth)
+    report(tables, &ours, &on_postgres(args, tables).await?, &tenth)
 }
 
 /// Runs on embedded servers, and leaves `pgbench` out.
@@ -115,10 +111,7 @@ async fn compare_binaries(args: &LookupsArgs, binaries: [&Path; 2], cases: &[Cas
         let sessions = [Session::open(&pair.clusters[0]).await?, Session::open(&pair.clusters[1]).await?];
         futures::try_join!(sessions[0].load(&tables, tables.size), sessions[1].load(&tables, tables.size))?;
         for (name, query) in tables.queries {
-            let mut prepared = [None, None];
-            let work = async |Run { side, number, .. }| {
-                Ok(vec![sessions[side].run(query, &mut prepared[side], number, tables.size).await?])
-            };
+            let work = async |Run { side, number, .. }| Ok(vec![sessions[side].run(query, number).await?]);
             let comparison =
                 paired::compare(&pair.ids, args.seconds as f64, runs_max(query), work).await.context(*name)?;
             println!("| {name} | {comparison} |");
@@ -131,20 +124,6 @@ async fn compare_binaries(args: &LookupsArgs, binaries: [&Path; 2], cases: &[Cas
 
 fn runs_max(query: &Query) -> u32 {
     if let Query::Resizing { runs_max, .. } = query { *runs_max } else { RUNS_MAX }
-}
-
-async fn short(args: &LookupsArgs) -> Result<()> {
-    let tables = &cases::SHORT;
-    let theirs = on_postgres(args, tables).await?;
-    report(tables, "", &on_embedded(args, tables, tables.size).await?, &theirs, &[])?;
-    let servers = Servers::start(&args.place.binary()?, &args.place.scratch, VOTERS).await?;
-    let leader = servers.leader().await?;
-    for (label, index) in [(", on the leader of three", leader), (", on a follower", (leader + 1) % VOTERS)] {
-        let client = connect(&servers.all[index].url).await?;
-        let session = Session { client, ids: servers.ids(), makes_hypertables: true };
-        report(tables, label, &session.measure(args, tables, tables.size).await?, &theirs, &[])?;
-    }
-    Ok(())
 }
 
 async fn pgbench(args: &LookupsArgs) -> Result<()> {
@@ -175,22 +154,22 @@ async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
 }
 
 /// `theirs` and `tenth` may be empty.
-fn report(tables: &Tables, label: &str, ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Result<()> {
+fn report(tables: &Tables, ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Result<()> {
     for (index, ((name, _), ours)) in tables.queries.iter().zip(ours).enumerate() {
         let expected = theirs.get(index).into_iter().flat_map(|runs| &runs.answers);
         for (answer, expected) in ours.answers.iter().zip(expected) {
-            ensure!(answer == expected, "{name}{label}: the answer is {answer:?}, but PostgreSQL's is {expected:?}");
+            ensure!(answer == expected, "{name}: the answer is {answer:?}, but PostgreSQL's is {expected:?}");
         }
         let beside = |others: &[Runs]| match others.get(index) {
             Some(other) => format!("{:.3} | {:.2}", other.mean_ms, ours.mean_ms / other.mean_ms),
             None => "- | -".to_owned(),
         };
-        println!("| {name}{label} | {:.3} | {} | {} |", ours.mean_ms, beside(theirs), beside(tenth));
+        println!("| {name} | {:.3} | {} | {} |", ours.mean_ms, beside(theirs), beside(tenth));
     }
     Ok(())
 }
 
-/// The values of all rows in their order. A statement that is not prepared adds the count from its command tag.
+/// The values of all rows in their order, and the count from the command tag.
 type Answer = Vec<Option<String>>;
 
 struct Runs {
@@ -214,8 +193,7 @@ impl Session {
         self.load(tables, size).await?;
         let mut measured = Vec::new();
         for (name, query) in tables.queries {
-            let mut prepared = None;
-            let work = async |number| self.run(query, &mut prepared, number, size).await;
+            let work = async |number| self.run(query, number).await;
             measured.push(self.repeat(args, runs_max(query), work).await.context(*name)?);
         }
         Ok(measured)
@@ -259,20 +237,11 @@ impl Session {
         Ok(Runs { mean_ms, answers })
     }
 
-    /// `prepared` keeps the statement between the runs of one query.
-    async fn run(&self, query: &Query, prepared: &mut Option<Statement>, number: u32, size: u32) -> Result<Answer> {
-        let statement = match (query, prepared) {
-            (Query::Fixed(text), _) => return self.answer(text).await,
-            (Query::Varying(text) | Query::Resizing { text, .. }, _) => return self.answer(&text(number)).await,
-            (Query::Prepared(_), Some(statement)) => &*statement,
-            (Query::Prepared(text), empty) => &*empty.insert(self.client.prepare(text).await?),
-        };
-        let key = (1 + number % size) as i32;
-        let rows = match statement.params() {
-            [] => self.client.query(statement, &[]).await?,
-            _ => self.client.query(statement, &[&key]).await?,
-        };
-        rows.iter().map(|row| Ok(Some(row.try_get::<_, i32>(0)?.to_string()))).collect()
+    async fn run(&self, query: &Query, number: u32) -> Result<Answer> {
+        match query {
+            Query::Fixed(text) => self.answer(text).await,
+            Query::Varying(text) | Query::Resizing { text, .. } => self.answer(&text(number)).await,
+        }
     }
 
     async fn answer(&self, text: &str) -> Result<Answer> {

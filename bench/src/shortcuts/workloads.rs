@@ -1,8 +1,9 @@
 //! Reads `workloads.txt`, whose first paragraph describes the format.
 
-use anyhow::{Context, Result};
+use crate::paragraphs;
+use anyhow::Result;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The rows of one request.
 pub const BATCH_ROWS: u32 = 200;
@@ -55,20 +56,6 @@ pub fn key(number: u32) -> i32 {
 }
 
 pub fn parse(text: &str, rows: u32) -> Result<Vec<Workload>> {
-    let text = text.replace("{rows}", &rows.to_string());
-    let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.starts_with('#'));
-    paragraphs.map(|paragraph| parse_one(paragraph).with_context(|| paragraph.to_owned())).collect()
-}
-
-fn parse_one(paragraph: &str) -> Result<Workload> {
-    // A tab stands for the line break before an indented line.
-    let unfolded = paragraph.replace("\n ", "\t");
-    let mut lines = unfolded.lines().map(|line| line.split_once(": ").context("a line has no colon"));
-    let (shortcut, title) = lines.next().context("a paragraph is empty")??;
-    let mut fields = json!({ "shortcut": shortcut, "title": title, "server": "cluster", "protocol": "text" });
-    for line in lines {
-        let (name, value) = line?;
-        fields[name] = value.parse::<u32>().map_or_else(|_| value.replace('\t', "\n").into(), Value::from);
-    }
-    Ok(serde_json::from_value(fields)?)
+    let defaults = json!({ "server": "cluster", "protocol": "text" });
+    paragraphs::parse(&text.replace("{rows}", &rows.to_string()), "shortcut", &defaults)
 }
