@@ -74,8 +74,8 @@ impl GapFillExec {
         change: impl Fn(&Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>>,
     ) -> Result<Option<GapFillExec>> {
         let Some(mut extent) = self.extent.as_deref().cloned() else { return Ok(None) };
-        for edge in extent.start.iter_mut().chain(&mut extent.finish) {
-            edge.value = change(&edge.value)?;
+        for value in extent.values_mut() {
+            *value = change(value)?;
         }
         Ok(Some(self.clone().within(Some(Arc::new(extent)))))
     }
@@ -96,7 +96,10 @@ fn column(input: &Plan, index: usize) -> Arc<dyn PhysicalExpr> {
 
 impl DisplayAs for GapFillExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "GapFillExec: {:?}", self.filling.grid)
+        match &self.extent {
+            Some(extent) => write!(f, "GapFillExec: {}", extent.width),
+            None => write!(f, "GapFillExec: {:?}", self.filling.grid),
+        }
     }
 }
 
@@ -110,8 +113,8 @@ impl ExecutionPlan for GapFillExec {
         &self,
         f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
-        let edges = self.extent.iter().flat_map(|extent| extent.start.iter().chain(&extent.finish));
-        let exprs = self.ordering.iter().map(|key| &key.expr).chain(edges.map(|edge| &edge.value));
+        let values = self.extent.iter().flat_map(|extent| extent.values());
+        let exprs = self.ordering.iter().map(|key| &key.expr).chain(values);
         datafusion::physical_plan::apply_expression_roots(exprs, f)
     }
 
@@ -139,7 +142,7 @@ impl ExecutionPlan for GapFillExec {
         let mut filling = Arc::clone(&self.filling);
         if let Some(extent) = &self.extent {
             let own = Arc::make_mut(&mut filling);
-            (own.start, own.finish) = extent.start_and_finish(context.session_config().options())?;
+            (own.grid, own.start, own.finish) = extent.buckets(context.session_config().options())?;
         }
         let filler = Filler::new(filling, &self.input.schema(), self.schema(), rows_max)?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);

@@ -44,12 +44,7 @@ pub fn column_of(expr: &Expr) -> Option<&Column> {
     }
 }
 
-/// Known before the first row is read: constants, parameters, `now()`.
-pub fn is_simple(expr: &Expr) -> bool {
-    is_bound(expr) && !expr.contains_scalar_subquery()
-}
-
-/// Start and finish may also depend on subqueries that run once, and on the clock when the run begins.
+/// Known before the first row is read: constants, parameters, subqueries that run once, and the clock when the run begins.
 pub fn is_bound(expr: &Expr) -> bool {
     use Expr::{AggregateFunction, Exists, InSubquery, OuterReferenceColumn, WindowFunction};
     let needs_rows = |part: &Expr| {

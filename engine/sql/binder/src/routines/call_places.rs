@@ -1,7 +1,6 @@
 //! The places of a query in which the engine can compute a call, but may refuse a sub-query. No body becomes one there.
 
 use tree::{Body, Expr, ExprKind, FromItem, JoinKind, Query, Select};
-use types::PgType;
 
 /// The addresses of these expressions, in the query and in those within it.
 pub(super) fn call_places(query: &Query) -> Vec<*const Expr> {
@@ -30,18 +29,12 @@ fn of_joins(select: &Select) -> Vec<&Expr> {
     found
 }
 
-/// The width and the zone of the buckets, and HAVING.
-fn of_gap_filling(select: &Select) -> Vec<&Expr> {
-    let mut found = Vec::new();
-    for key in select.grouping.iter().flat_map(|grouping| &grouping.keys) {
-        if let ExprKind::Call(call) = &key.value.kind
-            && call.function.name == "time_bucket_gapfill"
-        {
-            let zone = call.args.iter().filter(|arg| arg.ty == PgType::Text);
-            found.extend(call.args.first().into_iter().chain(zone).chain(&select.having));
-        }
-    }
-    found
+/// The HAVING of a query that fills gaps.
+fn of_gap_filling(select: &Select) -> Option<&Expr> {
+    let mut keys = select.grouping.iter().flat_map(|grouping| &grouping.keys);
+    let fills_gaps =
+        keys.any(|key| matches!(&key.value.kind, ExprKind::Call(call) if call.function.name == "time_bucket_gapfill"));
+    select.having.as_ref().filter(|_| fills_gaps)
 }
 
 fn reads_columns(expr: &Expr) -> bool {

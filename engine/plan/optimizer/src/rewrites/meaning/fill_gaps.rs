@@ -24,7 +24,7 @@ use functions::{ScalarKind, call, raise};
 use proto::{Error, SqlState};
 use semantics::gapfill::filling::{Fill, How};
 use semantics::gapfill::node::{Bound, GapFill};
-use semantics::gapfill::range::{bounds, column_of, is_bound, is_null, is_simple};
+use semantics::gapfill::range::{bounds, column_of, is_bound, is_null};
 use semantics::gapfill::{RANGE_HINT, invalid};
 use semantics::plans::{PlanWalk, TreeWalk, any_node, replace_up};
 use std::sync::Arc;
@@ -222,27 +222,14 @@ fn marker_of(expr: &Expr) -> Option<String> {
 }
 
 fn simple(expr: &Expr, what: &str) -> Result<()> {
-    match is_simple(expr) {
-        true => Ok(()),
-        false if is_bound(expr) => Err(raise(
-            Error::unsupported(format!("a subquery in the {what} of time_bucket_gapfill"))
-                .hint("Compute the value first, and pass it as a constant or a parameter."),
-        )),
-        false => Err(raise(not_simple(what))),
-    }
-}
-
-fn not_simple(what: &str) -> Error {
-    invalid(format!("{what} must be a simple expression"))
+    if is_bound(expr) { Ok(()) } else { Err(raise(invalid(format!("{what} must be a simple expression")))) }
 }
 
 /// Start and finish as they are given, else as WHERE implies them.
 fn range_of(args: &[Expr], ts: &Expr, input: &LogicalPlan) -> Result<(Vec<Bound>, Vec<Bound>)> {
     let given = |index: usize, what: &str| -> Result<Option<Vec<Bound>>> {
         let Some(value) = args.get(index).filter(|arg| !is_null(arg)) else { return Ok(None) };
-        if !is_bound(value) {
-            return Err(raise(not_simple(what)));
-        }
+        simple(value, what)?;
         Ok(Some(vec![Bound { value: value.clone(), next: false }]))
     };
     let (start, finish) = (given(0, "start")?, given(1, "finish")?);
