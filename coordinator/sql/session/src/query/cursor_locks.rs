@@ -1,9 +1,9 @@
 //! The row locks of a cursor. It reads its query when it opens, and each FETCH locks only the rows that it reaches.
 //!
 //! If one of those has changed meanwhile, the FETCH begins again, and reads them again by their primary keys. Nothing leads from a
-//! row without a key to its new version, so there the whole query runs again, without the rows that the cursor has passed. The same
-//! happens when a query with a limit has run out of the rows of its guess. Either way, the cursor sees its own transaction's writes
-//! as of the opening.
+//! row to its new version if it has no key or its key is gone, so then the whole query runs again, without the rows that the cursor
+//! has passed. The same happens when a query with a limit has run out of the rows of its guess. Either way, the cursor sees its own
+//! transaction's writes as of the opening.
 
 use super::known_rows::{KnownRows, cannot_read_again};
 use super::locking_plan::{LockingPlan, prepare_for};
@@ -203,7 +203,8 @@ impl LockingCursor {
             if session.txn.current_user() != self.user || !self.plan.is_current(session).await? {
                 return Err(cannot_read_again("the role, a setting or a definition has changed"));
             }
-            fetch.reads_by_keys = self.plan.by_keys.is_some()
+            fetch.reads_by_keys = !std::mem::take(&mut fetch.has_lost_key)
+                && self.plan.by_keys.is_some()
                 && fetch.skipped_min <= self.pending.skipped
                 && self.read_by_keys_count < READ_BY_KEYS_MAX;
             if !fetch.reads_by_keys {

@@ -46,14 +46,21 @@ pub struct LockingPlan {
     select_list: Option<RowsPlan>,
     /// Only a cursor has one.
     pub(super) identity: Option<RowIdentity>,
-    /// It gives the newest versions of a cursor's rows.
-    pub(super) by_keys: Option<RowsPlan>,
+    pub(super) by_keys: Option<ByKeys>,
     pub(super) keys: LockedKeys,
     /// The rows at which it queues.
     pub(super) row_key: Option<RowKey>,
     basis: Basis,
     variables: Arc<Variables>,
     pub(super) renewal: Renewal<LockingPlan>,
+}
+
+/// The queries that read some rows of a cursor again.
+pub(super) struct ByKeys {
+    /// It gives the newest version of each row that still meets the conditions.
+    pub newest: RowsPlan,
+    /// It gives a row for each key that still exists.
+    pub present: RowsPlan,
 }
 
 /// What tells the rows of a cursor apart when they have new addresses.
@@ -137,7 +144,10 @@ pub(super) async fn prepare_for(
     // A client gets the names of objects, by which no row is found.
     let is_plain = |at: &usize| !bound.query.columns[*at].ty.innermost().0.is_object();
     let key = identity.as_ref().filter(|identity| identity.is_key && identity.positions.iter().all(is_plain));
-    let by_keys = key.and_then(|key| OverRows::by_keys(&bound, key.positions.clone()));
+    let by_keys = key.and_then(|key| {
+        let newest = RowsPlan::new(OverRows::by_keys(&bound, key.positions.clone())?, is_for_client);
+        Some(ByKeys { newest, present: RowsPlan::new(OverRows::present_keys(&bound, key.positions.clone())?, false) })
+    });
     let guess = |(skipped, limit): (u16, tree::Expr)| {
         let mut limited = bound.clone();
         limited.query.limit = Some(limit);
@@ -167,7 +177,7 @@ pub(super) async fn prepare_for(
         guesses,
         select_list,
         identity,
-        by_keys: by_keys.map(|query| RowsPlan::new(query, is_for_client)),
+        by_keys,
         keys,
         row_key,
         basis,

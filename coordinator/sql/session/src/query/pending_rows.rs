@@ -3,7 +3,7 @@
 //!
 //! A fetch succeeds or is rolled back as a whole, so it passes no row before it has all of them.
 
-use super::locking_plan::LockingPlan;
+use super::locking_plan::{LockingPlan, RowsPlan};
 use super::row_locks::{RowLocker, internal, is_removed_in_place, skips_by_turns, taken};
 use crate::query;
 use crate::session::Session;
@@ -51,6 +51,8 @@ pub struct Fetch {
     pub skipped_min: usize,
     /// Rows may have changed, so each is read again by its keys before it is locked.
     pub reads_by_keys: bool,
+    /// A key was gone. Its row may have another key now, and only a new run of the whole query would find it.
+    pub has_lost_key: bool,
     key_waits_count: usize,
 }
 
@@ -126,6 +128,7 @@ impl PendingRows {
     }
 
     /// Locks the next `count` rows, or all that are left. Returns them, and the position after the last row that it has passed.
+    /// `None` if it reads by keys, and one of them is gone.
     async fn lock_next(
         &mut self,
         session: &mut Session,
@@ -133,7 +136,7 @@ impl PendingRows {
         params: &[ScalarValue],
         count: usize,
         reads_by_keys: bool,
-    ) -> Result<(Spool, usize)> {
+    ) -> Result<Option<(Spool, usize)>> {
         let mut locker = RowLocker::new(&plan.locks, &plan.tables, std::mem::take(&mut self.queued));
         let (watch, mut locked, mut position) = (self.watch(), session.txn.spool(), self.passed_count);
         while locked.rows_count() < count {
@@ -150,14 +153,23 @@ impl PendingRows {
                     continue;
                 }
                 let former = taken(&rows, &numbers)?;
-                let Some(newest) = Box::pin(newest_versions(session, plan, params, &former)).await? else { continue };
+                let by_keys = plan.by_keys.as_ref().expect("only a cursor with this plan reads by keys");
+                let newest = Box::pin(read_again(session, plan, &by_keys.newest, params, &former)).await?;
+                let lacks_some = |found: Option<&RecordBatch>| found.map_or(0, RecordBatch::num_rows) < numbers.len();
+                if lacks_some(newest.as_ref()) {
+                    let present = Box::pin(read_again(session, plan, &by_keys.present, params, &former)).await?;
+                    if lacks_some(present.as_ref()) {
+                        return Ok(None);
+                    }
+                }
+                let Some(newest) = newest else { continue };
                 chosen = locker.choose(&mut session.txn, &newest, wanted, Some(own)).await?.0;
                 rows = newest;
             }
             let free = locker.lock(&mut session.txn, &rows, chosen).await?;
             locked.push(&taken(&rows, &free)?)?;
         }
-        Ok((locked, position))
+        Ok(Some((locked, position)))
     }
 
     /// The rest of the batch that has the row at this position.
@@ -176,14 +188,14 @@ impl PendingRows {
     }
 }
 
-/// `None` if all rows are gone, or no longer meet the query's conditions.
-async fn newest_versions(
+/// The result of one of the plan's queries by keys, or `None` if it has no rows.
+async fn read_again(
     session: &mut Session,
     plan: &LockingPlan,
+    by_keys: &RowsPlan,
     params: &[ScalarValue],
     rows: &RecordBatch,
 ) -> Result<Option<RecordBatch>> {
-    let by_keys = plan.by_keys.as_ref().expect("only a cursor with this plan reads by keys");
     let own = plan.relations(session).await?;
     let batches = by_keys.run(session, rows, params, own).await?.try_collect::<Vec<_>>().await?;
     batches.first().map(|first| concat_batches(first.schema_ref(), &batches).map_err(internal)).transpose()
@@ -194,11 +206,11 @@ impl Fetch {
     /// As [`Start::from_here`].
     pub async fn begin(session: &mut Session, skipped_min: usize) -> Result<Fetch> {
         let start = Start::from_here(&mut session.txn, &session.client, &session.nesting, false).await?;
-        Ok(Fetch { start, skipped_min, reads_by_keys: false, key_waits_count: 0 })
+        Ok(Fetch { start, skipped_min, reads_by_keys: false, has_lost_key: false, key_waits_count: 0 })
     }
 
     /// Locks the next `count` rows, or all that are left, and their keys. `None`: it has rolled back, because the guess was too
-    /// small or to wait for a key. The rows must then be read again.
+    /// small, because a key was gone, or to wait for a key. The rows must then be read again.
     ///
     /// # Errors
     /// As [`RowLocker::lock`]. The caller must roll back before it makes another attempt.
@@ -216,7 +228,11 @@ impl Fetch {
             before = Some(session.txn.handle().lock().await.savepoint().await?);
         }
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        let (locked, position) = pending.lock_next(session, plan, params, count, self.reads_by_keys).await?;
+        let Some((locked, position)) = pending.lock_next(session, plan, params, count, self.reads_by_keys).await?
+        else {
+            self.has_lost_key = true;
+            return self.start.roll_back(&mut session.txn, &mut session.client).await.map(|()| None);
+        };
         if pending.is_cut && locked.rows_count() < count {
             proto::mark!("retry: a guess of the skipped rows was too small");
             if let Some(before) = before {

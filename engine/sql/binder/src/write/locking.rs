@@ -214,6 +214,18 @@ impl OverRows {
         Some(OverRows::new(query, bound, positions, keys, &mut ids))
     }
 
+    /// As [`Self::by_keys`], but it only tells which of the keys still exist, whether or not their rows meet the WHERE.
+    pub fn present_keys(bound: &BoundQuery, positions: Vec<usize>) -> Option<OverRows> {
+        let mut keys_only = bound.clone();
+        let Body::Select(select) = &mut keys_only.query.body else { return None };
+        select.filter = None;
+        // The other outputs might fail for a row that the WHERE leaves out.
+        for (_, output) in select.outputs.iter_mut().enumerate().filter(|(at, _)| !positions.contains(at)) {
+            output.value = Expr::null(output.value.ty.clone());
+        }
+        OverRows::by_keys(&keys_only, positions)
+    }
+
     /// The result of `query` begins as that of the locking query, which is `bound`.
     fn new(
         mut query: Query,
