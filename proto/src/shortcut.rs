@@ -56,7 +56,7 @@ shortcuts! {
     SmallQueries = "small_queries" gains 3.8,
     /// Data nodes keep decoded fragments and compiled writes by key.
     NodeCache = "node_cache" gains 2.1,
-    /// A data node runs a simple, cached fragment over few rows without operators.
+    /// A simple, cached fragment or step of a recursion runs over few rows without operators.
     Pipelines = "pipelines" gains 2.0,
     /// Routines keep their bound expressions and prepared statements.
     RoutineCache = "routine_cache" gains 3.4,
@@ -146,9 +146,9 @@ shortcuts! {
     ColumnFormatting = "column_formatting" gains 1.6,
 
     // Writes
-    /// An `INSERT` of constants puts them straight into columns.
+    /// A write's `VALUES` and `unnest` of constants go straight into columns, and share their plans.
     ConstantInserts = "constant_inserts" gains 4.5,
-    /// Pipelined runs of one `INSERT`, or of one `UPDATE` or `DELETE` by key, are written together.
+    /// Runs of one `INSERT`, or of one `UPDATE` or `DELETE` by key, in a pipeline, a loop or triggers are written together.
     PipelinedInserts = "pipelined_inserts" gains 7.3,
     /// Concurrent small writes of one server commit as one transaction.
     GroupedWrites = "grouped_writes" gains 2.0,
