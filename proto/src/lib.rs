@@ -76,16 +76,13 @@ pub use error::{Error, Obstacle, Reaction, Result};
 pub use ids::{
     ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, Tid, TxnId,
 };
-pub use index::{IndexKey, IndexList, IndexSize, IndexTerms};
+pub use index::{IndexCondition, IndexKey, IndexList, IndexSize, KeyMaker, KeyMakers, KeyPart};
 pub use lsn::{CommitTimes, Lsn, Positions};
 pub use origin::{Origin, Protection};
 pub use peer::{Peer, PeerIdentity};
 pub use scan::bound::{MovingBound, Portion, Rank, RankedParts, SortKey};
 pub use scan::key_list::KeyList;
-pub use scan::predicate::{
-    ColumnPredicate, JsonCondition, LabelCondition, LastPoint, LexemeCondition, PredicateKind, SeriesSelector,
-    TextCondition, ValueTest,
-};
+pub use scan::predicate::{ColumnPredicate, LabelCondition, LastPoint, PredicateKind, SeriesSelector, ValueTest};
 pub use scan::scalar::{Scalar, ScalarRef};
 pub use scan::shared::{ColumnMetadata, FilterRange, MetadataSink, NumberBounds, PartsMetadata, SharedScan};
 pub use scan::tally::{ScanTally, ScanTotals};

@@ -1,7 +1,7 @@
 //! Best-first scans. A reader wants only the first rows in the order of one column. Each unread part of a table has the best
 //! [`Rank`] that its statistics allow, and waits in a [`RankedParts`]. The reader's [`MovingBound`] tells which ranks it still wants.
 
-use crate::{ColumnId, PredicateKind};
+use crate::{ColumnId, KeyPart, PredicateKind};
 use arrow::array::{Array, AsArray};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{
@@ -80,8 +80,13 @@ pub enum Rank {
 /// The last value that a reader wants. It only gets stricter while rows are read. It is a hint: a store may return other rows too.
 #[derive(Debug, Clone)]
 pub struct MovingBound {
+    /// [`ColumnId::ROW`], which has no statistics, if the values are computed.
     pub column: ColumnId,
+    /// Whose values it is about. An index with this part can hand out its rows in order.
+    pub part: KeyPart,
     pub order: SortOptions,
+    /// About how many rows the reader wants.
+    pub rows_count: usize,
     /// Further rows with the last value are wanted too.
     keeps_ties: bool,
     last: Arc<Mutex<Option<Last>>>,
@@ -95,7 +100,13 @@ struct Last {
 
 impl MovingBound {
     pub fn new(column: ColumnId, order: SortOptions, keeps_ties: bool) -> MovingBound {
-        MovingBound { column, order, keeps_ties, last: Arc::default() }
+        MovingBound::of_part(KeyPart::Column(column), order, keeps_ties)
+    }
+
+    /// Its ranks are those of [`SortKey::of`] for the values of the part.
+    pub fn of_part(part: KeyPart, order: SortOptions, keeps_ties: bool) -> MovingBound {
+        let column = if let KeyPart::Column(column) = part { column } else { ColumnId::ROW };
+        MovingBound { column, part, order, rows_count: 1, keeps_ties, last: Arc::default() }
     }
 
     pub fn rank(&self, key: Option<SortKey>) -> Rank {

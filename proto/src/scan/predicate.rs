@@ -3,7 +3,7 @@
 
 use super::key_list::KeyList;
 use super::scalar::Scalar;
-use crate::ColumnId;
+use crate::{ColumnId, IndexCondition};
 use arrow::array::ArrayRef;
 use arrow::buffer::BooleanBuffer;
 use serde::{Deserialize, Serialize};
@@ -31,6 +31,9 @@ pub enum PredicateKind {
     /// nothing about any stored column. Like a test, it is never sent.
     #[serde(skip)]
     AnyOf(Vec<ColumnPredicate>),
+    /// Only indexes can make use of it. It is about [`ColumnId::ROW`] too, and is never sent.
+    #[serde(skip)]
+    Indexed(Arc<IndexCondition>),
 }
 
 impl PredicateKind {
@@ -83,21 +86,6 @@ pub trait ValueTest: fmt::Debug + Send + Sync {
         None
     }
 
-    /// What an index can look up of a condition on JSON.
-    fn json(&self) -> Option<&JsonCondition> {
-        None
-    }
-
-    /// What an index can look up of a condition on text.
-    fn text(&self) -> Option<&TextCondition> {
-        None
-    }
-
-    /// What an index can look up of a text search.
-    fn lexemes(&self) -> Option<&LexemeCondition> {
-        None
-    }
-
     /// What an index can look up of a selector of PromQL.
     fn labels(&self) -> &[LabelCondition] {
         &[]
@@ -132,35 +120,11 @@ impl PartialEq for dyn ValueTest {
     }
 }
 
-/// Apart from case, every qualifying value is one of the `texts`, or contains all pieces of one of the `patterns`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct TextCondition {
-    pub texts: Vec<String>,
-    pub patterns: Vec<Vec<String>>,
-}
-
-/// Every qualifying value has all lexemes of one of the `alternatives`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LexemeCondition {
-    /// As in [`crate::IndexTerms::Lexemes`].
-    pub configuration: Option<String>,
-    pub alternatives: Vec<Vec<String>>,
-}
-
 /// Every qualifying key of a series has the label with one of the `values`, unless the key is opaque.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LabelCondition {
     pub name: String,
     pub values: Vec<String>,
-}
-
-/// A condition that every qualifying `jsonb` value meets.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum JsonCondition {
-    /// `value -> path[0] … ->> path[n]` is one of the texts.
-    Member { path: Vec<String>, texts: Vec<String> },
-    /// `value @> document`, which is in the stored form of `jsonb`.
-    Contains(String),
 }
 
 /// Of rows that agree in all columns of `of`, only one with the largest `time` is wanted; with `ties`, all that have it. A

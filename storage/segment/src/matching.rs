@@ -81,7 +81,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
             Some(between(values, min, max))
         }
-        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => None,
         PredicateKind::Within(ranges) => {
             let mut contains = ranges.lookup();
             Some(each(values, |value| contains(value.into())))
@@ -189,7 +189,7 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
                 !((value < min) | (value > max))
             }))
         }
-        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
+        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => None,
         PredicateKind::OneOf(keys) => {
             let wanted = keys
                 .derived(|| keys.iter().map(|key| float(&key).filter(|key| !key.is_nan())).collect::<Option<Vec<_>>>());
@@ -233,7 +233,9 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
             let within = |value: &[u8]| min.is_none_or(|min| min <= value) && max.is_none_or(|max| value <= max);
             BooleanBuffer::collect_bool(values.len(), |at| within(bytes(at)))
         }
-        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => return None,
+        PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => {
+            return None;
+        }
         PredicateKind::OneOf(keys) => {
             let set = keys.derived(|| TextSet::of(keys));
             let set = Option::as_ref(&set)?;

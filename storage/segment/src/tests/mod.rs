@@ -82,7 +82,7 @@ fn holds(kind: &PredicateKind, value: Option<&Scalar>) -> bool {
         PredicateKind::Range { min, max } => {
             min.as_ref().is_none_or(|min| min <= value) && max.as_ref().is_none_or(|max| value <= max)
         }
-        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => true,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => true,
         PredicateKind::OneOf(values) => (0..values.len()).any(|at| values.get(at) == value.borrowed()),
         PredicateKind::Within(ranges) => ranges.iter().any(|range| {
             Scalar::Int(range.start()) <= *value && (*value < Scalar::Int(range.end()) || range.end() == i64::MAX)

@@ -280,7 +280,7 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
             let point = |time: i64| TimeRange::new(time.min(i64::MAX - 1), time.saturating_add(1));
             values.iter().map(|value| point(units(&value)?)).collect()
         }
-        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => None,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => None,
         PredicateKind::Within(ranges) => {
             let units = |time| units(&Scalar::Int(time));
             ranges.iter().map(|range| TimeRange::new(units(range.start())?, units(range.end())?)).collect()
@@ -294,9 +294,11 @@ fn slot_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
     let slot = slot_by(table, space.column);
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
         PredicateKind::OneOf(values) => Some(values.iter().map(|value| slot(&value)).collect()),
-        PredicateKind::Range { .. } | PredicateKind::Within(_) | PredicateKind::Test(_) | PredicateKind::AnyOf(_) => {
-            None
-        }
+        PredicateKind::Range { .. }
+        | PredicateKind::Within(_)
+        | PredicateKind::Test(_)
+        | PredicateKind::AnyOf(_)
+        | PredicateKind::Indexed(_) => None,
     };
     predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
 }

@@ -115,7 +115,7 @@ impl Allowed {
                     ranges.iter().next().map(|first| Value::Int(first.start())),
                     ranges.iter().next_back().map(|last| Value::Int(last.end())),
                 ),
-                PredicateKind::Test(_) | PredicateKind::AnyOf(_) => continue,
+                PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => continue,
                 PredicateKind::OneOf(scalars) => {
                     let Some(list) = scalars.iter().map(|key| value(&key)).collect::<Option<Vec<_>>>() else {
                         continue;
