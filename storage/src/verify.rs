@@ -61,7 +61,7 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
                 }
             }
             match index_files(vfs, dir) {
-                Ok(files) => files.iter().for_each(|path| note(path, verify_index(vfs, dir, path, &manifest))),
+                Ok(files) => files.iter().for_each(|path| note(path, verify_index(vfs, path, &manifest))),
                 Err(error) => note(dir, Err(error)),
             }
             for (id, chunk) in &manifest.chunks {
@@ -217,19 +217,12 @@ fn meeting(last: &[ArrayRef], next: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
     pairs.collect()
 }
 
-/// A file whose segment has gone is no problem, because the store removes it. A damaged segment is reported by itself.
-fn verify_index(vfs: &dyn Vfs, dir: &Path, path: &Path, manifest: &Manifest) -> Result<()> {
-    let open = || {
-        let mut parts = path.file_name()?.to_str()?.split('-');
-        let (id, number) = (ReplicaId(parts.next()?.parse().ok()?), parts.next()?.parse::<u64>().ok()?);
-        let record = manifest.chunks.get(&id)?.segments.iter().find(|record| record.number == number)?;
-        let segment = OpenSegment::open(vfs, &segment_path(vfs, dir, id, record).ok()??, record).ok()?;
-        Some((id, Arc::new(segment)))
-    };
-    match open().map(|(id, segment)| segment::check_index(vfs, path, id, &segment)) {
-        Some(Err(StorageError::Damaged { path: other, .. })) if other != path => Ok(()),
-        checked => checked.unwrap_or(Ok(())),
-    }
+/// A file whose segment has gone is no problem, because the store removes it. Nor is one of an earlier release.
+fn verify_index(vfs: &dyn Vfs, path: &Path, manifest: &Manifest) -> Result<()> {
+    let is_listed = segment::segment_of_index(path).is_some_and(|(id, number)| {
+        manifest.chunks.get(&id).is_some_and(|chunk| chunk.segments.iter().any(|record| record.number == number))
+    });
+    if is_listed { segment::check_index(vfs, path) } else { Ok(()) }
 }
 
 fn verify_deletes(vfs: &dyn Vfs, dir: &Path, id: ReplicaId, chunk: &ChunkRecord, record: &DeletesRecord) -> Result<()> {

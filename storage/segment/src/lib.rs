@@ -14,7 +14,7 @@
 //! - `series` puts a directory of the series between row groups and page index, and `directory` reads it,
 //! - `blocks` tells where the checksums are that every read is verified against.
 //!
-//! `footer` reads its metadata. `index` keeps Bloom filters of its pages in other files.
+//! `footer` reads its metadata. `index` keeps sorted keys of its rows in other files.
 //! `keys` compares unique keys, and makes the predicates that find them.
 //! `profile` describes its series for compaction, and `ranges` its values for readers that have not opened it.
 //! `nearest` finds the rows of a series at a moment. `uuids` has the compact form of texts that are uuids. `remote` reads segments from a bucket.
@@ -67,12 +67,12 @@ pub use crate::encodings::PAGE_ROWS;
 pub use address::Place;
 pub use columns::{comparable, storable};
 pub use dump::dump_segment;
-pub use index::{PageIndex, ValueFilter, build_index, check_index, index_file_name, needs_index};
+pub use index::{Indexer, Lookups, OrderedRows, SortedIndex, ValueFilter, build_index, check_index, index_file_name, index_in_memory, needs_index, segment_of_index};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
 pub use nearest::{NearestRows, Split};
 pub use profile::{SKETCH_BUCKETS, SeriesProfile, WindowPlace};
-pub use prune::{Selection, selected_pages};
+pub use prune::{Selection, selected_in_order, selected_pages};
 pub use ranges::{KeyRange, Ranges};
 pub use read::{SegmentScan, selected};
 pub use remote::ReadAhead;
@@ -184,7 +184,7 @@ pub struct Segment {
     /// `OpenSegment::shape_hash`, kept by the first who needs it. It outlives the open file.
     pub shape_hash: OnceLock<u128>,
     /// The indexes that scans use. The store adds and removes them.
-    pub indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
+    pub indexes: Arc<Mutex<Vec<Arc<SortedIndex>>>>,
 }
 
 /// The open file and its decoded metadata. Readers that hold it are not disturbed when the segment is dropped.
@@ -197,7 +197,7 @@ pub struct OpenSegment {
     /// The first row of each row group.
     group_starts: Vec<u32>,
     /// Shared with the listed segment.
-    indexes: Arc<Mutex<Vec<Arc<PageIndex>>>>,
+    indexes: Arc<Mutex<Vec<Arc<SortedIndex>>>>,
     /// `None` for a segment that is opened to be checked.
     pages: Option<SegmentPages>,
     /// Read by the first who asks for a series.

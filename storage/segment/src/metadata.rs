@@ -11,6 +11,11 @@ use arrow::datatypes::{DataType, Float64Type};
 use parquet::arrow::arrow_reader::statistics::StatisticsConverter;
 use proto::{ColumnMetadata, CommitSeq, LastPoint, MetadataSink, PartsMetadata, ScanTally};
 use std::ops::Range;
+use std::sync::Arc;
+
+/// Each range of a scan makes an array for each column. That costs more than reading and hiding so many rows between two ranges.
+const BRIDGED_ROWS_MAX: u32 = 32;
+const BRIDGED_RANGES_MIN: usize = 256;
 
 impl OpenSegment {
     /// Offers the row groups to the sink, and returns the rows of those that it declines. The reader's snapshot has all commits of
@@ -145,6 +150,25 @@ impl Selection {
     pub fn has_any_of(&self, rows: &Range<u32>) -> bool {
         let first = self.rows.partition_point(|range| range.end <= rows.start);
         self.rows.get(first).is_some_and(|range| range.start < rows.end)
+    }
+
+    /// Joins the ranges of an index that lie close together. The view then hides the rows between them.
+    pub fn bridge_gaps(&mut self, view: &mut PartView) {
+        if !self.is_scattered || self.rows.len() < BRIDGED_RANGES_MIN {
+            return;
+        }
+        let mut gaps = roaring::RoaringBitmap::new();
+        self.rows.dedup_by(|next, last| {
+            let is_close = next.start - last.end <= BRIDGED_ROWS_MAX;
+            if is_close {
+                gaps.insert_range(last.end..next.start);
+                last.end = next.end;
+            }
+            is_close
+        });
+        if !gaps.is_empty() {
+            *Arc::make_mut(view.hidden.get_or_insert_default()) |= gaps;
+        }
     }
 
     /// Leaves out the pages in which the reader sees no selected row. A queue has many at its head.

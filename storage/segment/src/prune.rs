@@ -3,14 +3,15 @@
 
 use super::blocks::BlockReader;
 use super::columns::{Stored, comparable, restored_type, unscale};
-use super::index::{Candidate, Lookup, PageIndex};
+use super::index::{Indexes, OrderedRows};
 use super::{OpenSegment, PAGE_ROWS, StoredColumn};
 use crate::error::Result;
 use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
-use proto::{ColumnPredicate, PredicateKind, Scalar, ScalarRef, ScanTally};
+use proto::{ColumnPredicate, MovingBound, PredicateKind, Scalar, ScalarRef, ScanTally};
+use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -26,6 +27,8 @@ pub struct Selection {
     pub rows: Vec<Range<u32>>,
     /// Predicates that some of these rows may fail, by their place.
     pub(super) open: Vec<usize>,
+    /// An index has chosen them, so there may be very many short ranges.
+    pub(super) is_scattered: bool,
 }
 
 impl Selection {
@@ -38,7 +41,7 @@ impl Selection {
     pub fn of(ranges: impl Iterator<Item = Range<u32>>) -> Selection {
         let mut rows = Vec::new();
         ranges.for_each(|range| append(&mut rows, range));
-        Selection { rows, open: Vec::new() }
+        Selection { rows, open: Vec::new(), is_scattered: false }
     }
 
     pub fn rows_count(&self) -> usize {
@@ -64,7 +67,7 @@ impl Selection {
             }
         }
         self.rows.extend(behind);
-        Selection { rows: taken, open: self.open.clone() }
+        Selection { rows: taken, open: self.open.clone(), is_scattered: self.is_scattered }
     }
 }
 
@@ -79,7 +82,25 @@ pub(super) enum Bounds<'a> {
 /// # Errors
 /// When the directory of series or a bloom filter cannot be read.
 pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[ColumnPredicate]) -> Result<Selection> {
-    select_counting(segment, input, predicates, true, &input.tally)
+    select_counting(segment, input, predicates, &Indexes::of(segment, predicates, None), true, &input.tally)
+}
+
+/// The rows that may match, and those of an index in the order of the bound, if that pays.
+///
+/// # Errors
+/// As `selected`.
+pub fn selected_in_order(
+    segment: &Arc<OpenSegment>,
+    predicates: &[ColumnPredicate],
+    bound: &MovingBound,
+    tally: &Arc<ScanTally>,
+) -> Result<(Selection, Option<OrderedRows>)> {
+    let (input, indexes) =
+        (BlockReader::new(Arc::clone(segment), Arc::clone(tally)), Indexes::of(segment, predicates, Some(bound)));
+    let selection = select_counting(segment, &input, predicates, &indexes, true, tally)?;
+    let ordered = indexes.lookups.as_ref().filter(|_| !selection.rows.is_empty());
+    let ordered = ordered.and_then(|it| it.ordered(&|at| indexes.get(at), bound, selection.rows_count(), tally));
+    Ok((selection, ordered))
 }
 
 /// The pages that may match, for a reader that searches their keys itself. The directory of series would load all keys of the segment.
@@ -88,13 +109,14 @@ pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[C
 /// When a bloom filter cannot be read.
 pub fn selected_pages(segment: &Arc<OpenSegment>, predicates: &[ColumnPredicate]) -> Result<Selection> {
     let input = BlockReader::new(Arc::clone(segment), Arc::default());
-    select_counting(segment, &input, predicates, false, &input.tally)
+    select_counting(segment, &input, predicates, &Indexes::of(segment, predicates, None), false, &input.tally)
 }
 
 fn select_counting(
     segment: &OpenSegment,
     input: &BlockReader,
     predicates: &[ColumnPredicate],
+    indexes: &Indexes,
     uses_directory: bool,
     tally: &ScanTally,
 ) -> Result<Selection> {
@@ -113,7 +135,12 @@ fn select_counting(
     });
     let usable = usable.collect::<Vec<_>>();
     let mut certain = usable.iter().map(|(at, ..)| *at).collect::<BTreeSet<_>>();
-    let lookups = lookups(segment, predicates);
+    let present = LazyCell::new(|| {
+        let each = usable.iter().filter_map(|(_, predicate, leaf, root)| {
+            Some((indexes.present_keys(predicate, &input.tally)?, *leaf, *root))
+        });
+        each.collect::<Vec<_>>()
+    });
     let mut selected = Vec::new();
     for (number, group) in parquet.row_groups().iter().enumerate() {
         let rows = group.num_rows() as usize;
@@ -130,27 +157,22 @@ fn select_counting(
             continue;
         }
         let start = segment.group_starts[number];
-        let (mut kept, mut indexed, mut cuts) = (Vec::new(), Vec::new(), Vec::new());
-        kept.push(start..start + rows as u32);
-        for (at, predicate, leaf, root) in &usable {
-            let (pages, mut left) = (pages(segment, number, &kept, &predicate.kind, *leaf, *root), Vec::new());
-            pages.iter().for_each(|page| append(&mut left, page.rows.clone()));
-            kept = intersect(&kept, &left);
-            cuts.push((*at, pages));
+        let mut kept = Vec::from_iter(std::iter::once(start..start + rows as u32));
+        for (_, predicate, leaf, root) in &usable {
+            kept = pages(segment, number, &kept, &predicate.kind, *leaf, *root);
         }
         let before = rows_in(&kept);
         tally.rows_skipped_by_statistics.add(rows - before);
-        for (at, index, lookup) in &lookups {
-            let Some((_, pages)) = cuts.iter_mut().find(|(other, _)| other == at) else { continue };
-            pages.retain(|page| kept.iter().any(|rows| rows.start < page.rows.end && page.rows.start < rows.end));
-            let Some(found) = index.select(pages, lookup, segment.pages.as_ref(), &input.tally) else { continue };
-            kept = intersect(&kept, &found);
-            indexed.push(*at);
+        if before > 0 {
+            for (kind, leaf, root) in &*present {
+                kept = pages(segment, number, &kept, kind, *leaf, *root);
+            }
         }
         let left = rows_in(&kept);
         tally.rows_skipped_by_index.add(before - left);
         // A row group's own filters are large, and tell less than an index.
-        if left == 0 || !filters_match(input, group, usable.iter().filter(|(at, ..)| !indexed.contains(at)))? {
+        let unindexed = usable.iter().filter(|(_, predicate, ..)| !indexes.begins_with(predicate.column));
+        if left == 0 || !filters_match(input, group, unindexed)? {
             tally.rows_skipped_by_bloom.add(left);
             continue;
         }
@@ -160,6 +182,13 @@ fn select_counting(
             }
         }
         selected.extend(kept);
+    }
+    let (before, mut is_scattered) = (rows_in(&selected), false);
+    if let Some(lookups) = indexes.lookups.as_ref().filter(|_| before > 0)
+        && let Some(found) = lookups.select(&|at| indexes.get(at), before, &input.tally)
+    {
+        (selected, is_scattered) = (intersect(&selected, &found), true);
+        tally.rows_skipped_by_index.add(before - rows_in(&selected));
     }
     if uses_directory
         && segment.is_worth_directory(rows_in(&selected))
@@ -181,7 +210,7 @@ fn select_counting(
     tally.row_groups_skipped.add(segment.group_starts.len() - groups_read);
     let mut open = (0..predicates.len()).filter(|at| !certain.contains(at)).collect::<Vec<_>>();
     open.sort_by_key(|at| matches!(predicates[*at].kind, PredicateKind::Test(_)));
-    Ok(Selection { rows: selected, open })
+    Ok(Selection { rows: selected, open, is_scattered })
 }
 
 /// Those of the rows that one of the alternatives selects.
@@ -193,7 +222,8 @@ fn select_any(
 ) -> Result<Vec<Range<u32>>> {
     let (each, mut all, mut union) = (ScanTally::default(), Vec::new(), Vec::new());
     for alternative in alternatives.chunks(1) {
-        all.extend(select_counting(segment, input, alternative, true, &each)?.rows);
+        let indexes = Indexes::of(segment, alternative, None);
+        all.extend(select_counting(segment, input, alternative, &indexes, true, &each)?.rows);
     }
     all.sort_by_key(|rows| rows.start);
     all.into_iter().for_each(|rows| append(&mut union, rows));
@@ -204,20 +234,6 @@ fn select_any(
     let left = intersect(rows, &union);
     skipped.add(rows_in(rows) - rows_in(&left));
     Ok(left)
-}
-
-/// What the segment's indexes can look up, each with the position of its predicate.
-fn lookups(segment: &OpenSegment, predicates: &[ColumnPredicate]) -> Vec<(usize, Arc<PageIndex>, Lookup)> {
-    let (indexes, mut lookups) = (segment.indexes.lock().clone(), Vec::new());
-    for index in indexes.iter().filter(|index| !index.is_damaged()) {
-        let key = index.key();
-        for (at, predicate) in predicates.iter().enumerate().filter(|(_, predicate)| predicate.column == key.column) {
-            let lookup =
-                segment.field(key.column).and_then(|field| Lookup::of(&key.terms, field.data_type(), &predicate.kind));
-            lookups.extend(lookup.map(|lookup| (at, Arc::clone(index), lookup)));
-        }
-    }
-    lookups
 }
 
 pub(super) fn rows_in(ranges: &[Range<u32>]) -> usize {
@@ -259,7 +275,7 @@ fn filters_match<'a>(
     Ok(true)
 }
 
-/// The pages of one column of a row group that may hold a match among the `rows`.
+/// Those of the `rows` of a row group whose pages of one column may hold a match.
 fn pages(
     segment: &OpenSegment,
     group: usize,
@@ -267,38 +283,26 @@ fn pages(
     kind: &PredicateKind,
     leaf: usize,
     root: usize,
-) -> Vec<Candidate> {
+) -> Vec<Range<u32>> {
+    if matches!(kind, PredicateKind::OneOf(keys) if keys.is_empty()) {
+        return Vec::new();
+    }
     let (parquet, first) = (segment.parquet(), segment.group_starts[group]);
     let end = first + parquet.row_group(group).num_rows() as u32;
     let known =
         parquet.page_index().and_then(|known| known.column_index(group, leaf).zip(known.page_locations(group, leaf)));
-    let Some((index, locations)) = known else { return vec![Candidate { rows: first..end, keys: None }] };
+    let Some((index, locations)) = known else { return rows.to_vec() };
     let starts = locations.iter().map(|page| first + page.first_row_index as u32);
     let ends = starts.clone().skip(1).chain([end]);
-    let pages = starts.zip(ends).enumerate().filter_map(|(page, (start, end))| {
-        rows.get(rows.partition_point(|rows| rows.end <= start)).filter(|rows| rows.start < end)?;
-        match (kind, of_page(index, page, &segment.columns[root])) {
-            (PredicateKind::OneOf(keys), Bounds::Within(low, high)) => {
-                let cut = keys.between(low, high);
-                (!cut.is_empty()).then_some(Candidate { rows: start..end, keys: Some(cut) })
-            }
-            (_, bounds) => may_match(kind, &bounds).then_some(Candidate { rows: start..end, keys: None }),
+    let mut kept = Vec::new();
+    for (page, (start, end)) in starts.zip(ends).enumerate() {
+        if rows.get(rows.partition_point(|rows| rows.end <= start)).is_some_and(|rows| rows.start < end)
+            && may_match(kind, &of_page(index, page, &segment.columns[root]))
+        {
+            append(&mut kept, start..end);
         }
-    });
-    let mut pages = pages.collect::<Vec<_>>();
-    // Short pages share the filter of an index, which need not be asked for the same keys again.
-    pages.dedup_by(|next, last| {
-        let follows =
-            last.rows.end == next.rows.start && !((next.rows.start - first) as usize).is_multiple_of(PAGE_ROWS);
-        match (&mut last.keys, &next.keys) {
-            (Some(keys), Some(more)) if follows && more.start < keys.end => {
-                (*keys, last.rows.end) = (keys.start.min(more.start)..keys.end.max(more.end), next.rows.end);
-                true
-            }
-            _ => false,
-        }
-    });
-    pages
+    }
+    intersect(rows, &kept)
 }
 
 /// Adds a range that starts no earlier than the last one.
@@ -399,7 +403,7 @@ pub(super) fn may_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
             }
             _ => true,
         },
-        PredicateKind::AnyOf(_) => true,
+        PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => true,
         PredicateKind::Within(ranges) => {
             !matches!((low, high), (ScalarRef::Int(low), ScalarRef::Int(high)) if !ranges.has_any_of(low, high))
         }
@@ -423,7 +427,7 @@ fn must_match(kind: &PredicateKind, bounds: &Bounds<'_>) -> bool {
             min.as_ref().is_none_or(|min| reaches(min, low, Ordering::Less))
                 && max.as_ref().is_none_or(|max| reaches(max, high, Ordering::Greater))
         }
-        PredicateKind::Test(_) | PredicateKind::AnyOf(_) => false,
+        PredicateKind::Test(_) | PredicateKind::AnyOf(_) | PredicateKind::Indexed(_) => false,
         PredicateKind::Within(ranges) => {
             matches!((low, high), (ScalarRef::Int(low), ScalarRef::Int(high)) if ranges.has_all_of(low, high))
         }

@@ -1,4 +1,4 @@
-//! The memory of dictionaries and watermarks. They outlive transactions and seals, so each counts itself.
+//! The memory of dictionaries, watermarks and the indexes of blocks. They outlive transactions and seals, so each counts itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

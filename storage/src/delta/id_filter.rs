@@ -34,10 +34,11 @@ impl Column {
                 .filter
                 .get_or_init(|| ValueFilter::of(&self.array))
                 .as_ref()
-                .is_none_or(|filter| filter.may_match(kind));
+                .is_none_or(|filter| filter.may_have_any(values));
         }
         let filter = self.ids.filter.get_or_init(|| ValueFilter::of(&self.folded_uuids()));
-        filter.as_ref().zip(folded_keys(values)).is_none_or(|(filter, kind)| filter.may_match(&kind))
+        let keys = folded_keys(values).and_then(|kind| kind.keys());
+        filter.as_ref().zip(keys).is_none_or(|(filter, keys)| filter.may_have_any(&keys))
     }
 
     /// Of a column in `Form::Uuid`, as `bigint`. Few uuids fold to the same number.

@@ -31,7 +31,7 @@ type Entry = (Arc<Intake>, Option<Duration>);
 
 #[derive(Default)]
 pub struct Intakes {
-    budget: Arc<Budget>,
+    pub(super) budget: Arc<Budget>,
     /// Each with the time at which `expire` first saw it after its last write.
     chunks: Mutex<BTreeMap<ReplicaId, Entry>>,
     /// The chunk with which `expire` goes on.

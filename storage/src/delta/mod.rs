@@ -11,6 +11,7 @@
 //! A `scan` has a `view` of each block. It skips rows by a `filter`, a `lookup` of their key, their `metadata`, or because only
 //! `last_rows` or `selected` series are wanted. Versions that only reads of the past need are `retired`.
 //! A best-first scan reads the blocks in the order of their `ranks`. The `series_index` finds series here and in segments.
+//! The `indexes` of the table select and order the rows of the blocks that scans have wanted them for.
 //!
 //! It knows nothing of transactions, and writes no files: the store decides what enters a delta and when it is sealed.
 //!
@@ -27,6 +28,7 @@ mod dictionary;
 mod entries;
 mod filter;
 mod id_filter;
+mod indexes;
 mod intake;
 mod last_rows;
 mod lookup;
@@ -46,6 +48,7 @@ pub use block::{DeltaBlock, DeltaWrite, NO_ROWS};
 pub use column::{Bounds, compact, integers, is_integer};
 pub(crate) use dictionary::Dictionary;
 pub use dictionary::SharedEntries;
+pub use indexes::{BlockLookups, IndexQueue};
 pub use intake::Intakes;
 pub use lookup::KeyLookup;
 pub use request::ScanRequest;

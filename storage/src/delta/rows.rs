@@ -2,6 +2,7 @@
 
 use super::column::{Column, Form, Positions, compact};
 use super::dictionary::SharedEntries;
+use super::indexes::BlockIndexes;
 use super::intake::Intakes;
 use super::verdict::{Verdict, verdict};
 use super::watermarks::{Arrival, Stamp};
@@ -54,6 +55,7 @@ pub struct DeltaRows {
     keys_count: usize,
     /// Made when a key is first asked for.
     keys: Mutex<Vec<(Vec<ColumnId>, KeyHashes)>>,
+    pub(super) indexes: BlockIndexes,
 }
 
 impl DeltaRows {
@@ -117,6 +119,7 @@ impl DeltaRows {
             keys_count: layout.keys.len() - usize::from(arrival.as_ref().is_some_and(|arrival| arrival.late.is_none())),
             arrival,
             keys: Mutex::default(),
+            indexes: BlockIndexes::default(),
         };
         Ok(rows.with_overhead())
     }
@@ -229,6 +232,7 @@ impl DeltaRows {
             arrival: None,
             stamp: self.stamp.clone(),
             keys: Mutex::default(),
+            indexes: BlockIndexes::default(),
             ..*self
         }
     }

@@ -126,7 +126,20 @@ impl DeltaScan {
         self.with_views(views)
     }
 
-    /// A scan of some views from `take_ranked`.
+    /// Takes the views away for which `of_view` gives something. Their rows count as skipped until they are in a `portion`.
+    pub fn take_with<T>(&mut self, of_view: impl Fn(&DeltaView) -> Option<T>) -> Vec<(DeltaView, T)> {
+        let mut taken = Vec::new();
+        for view in std::mem::take(&mut self.views) {
+            match of_view(&view) {
+                Some(found) => taken.push((view, found)),
+                None => self.views.push_back(view),
+            }
+        }
+        self.reader.tally.memory_rows_skipped.add(taken.iter().map(|(view, _)| view.len()).sum());
+        taken
+    }
+
+    /// A scan of some views from `take_ranked` or `take_with`.
     pub fn portion(&self, views: Vec<DeltaView>) -> DeltaScan {
         self.reader.tally.memory_rows_skipped.subtract(views.iter().map(DeltaView::len).sum());
         self.with_views(views)

@@ -4,17 +4,22 @@
 //! segment was sealed, compacted, copied or restored. The manifest does not list index files: a file gets its name only when it is
 //! complete and durable, and whatever a crash loses is built again. After a start nothing happens until the list has arrived.
 //!
+//! The same thread builds the indexes of unsealed blocks that scans have missed (`delta/indexes.rs`).
+//!
+//! The files hold users' values. So a purge removes those of former segments, and reports if one stays.
+//!
 //! The list also has the sort order of each chunk, which is kept here for compaction (`maintenance/reorder.rs`).
 
 use super::state::Job;
 use super::{Core, Store};
 use crate::agenda::{Point, Ranking, Watch};
+use crate::delta::IndexQueue;
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::directory::{INDEXES_DIR, index_files};
 use crossbeam::channel::{Receiver, Sender};
 use parking_lot::Mutex;
-use proto::{ColumnId, IndexKey, IndexList, IndexSize, ReplicaId, ScanTally};
-use segment::{PageIndex, Segment, build_index, index_file_name, needs_index};
+use proto::{ColumnId, IndexKey, IndexList, IndexSize, KeyMakers, ReplicaId, ScanTally};
+use segment::{Indexer, Segment, SortedIndex, build_index, index_file_name, needs_index, segment_of_index};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -32,6 +37,7 @@ pub(super) struct Indexing {
     outdated: Arc<Mutex<BTreeSet<ReplicaId>>>,
     /// Held for a round, and taken before all other locks of the store.
     progress: Mutex<Progress>,
+    pub(super) queue: Arc<IndexQueue>,
     wake: Sender<()>,
     pub(super) woken: Receiver<()>,
 }
@@ -40,7 +46,7 @@ pub(super) struct Indexing {
 struct Wanted {
     /// That of the last list. `None` until a complete one has arrived.
     version: Option<(u64, u64)>,
-    keys: HashMap<ReplicaId, Arc<[IndexKey]>>,
+    indexers: HashMap<ReplicaId, Arc<[Arc<Indexer>]>>,
     orders: HashMap<ReplicaId, Arc<[ColumnId]>>,
 }
 
@@ -49,7 +55,7 @@ struct Progress {
     /// The files of an earlier process have been opened or removed.
     is_swept: bool,
     /// All files, which outlive their segments until the next round.
-    files: HashMap<ReplicaId, Vec<Arc<PageIndex>>>,
+    files: HashMap<ReplicaId, Vec<Arc<SortedIndex>>>,
     /// The chunks that lack a file, by the number of the newest such segment.
     lacking: Ranking<u64>,
     /// When to try again the files that could not be built.
@@ -57,16 +63,22 @@ struct Progress {
 }
 
 /// An index that a segment lacks, and the path of its file.
-type Missing = (Arc<Segment>, IndexKey, PathBuf);
+type Missing = (Arc<Segment>, Arc<Indexer>, PathBuf);
 
 impl Indexing {
     pub(super) fn new() -> Indexing {
         let (wake, woken) = crossbeam::channel::bounded(1);
-        Indexing { wanted: Mutex::default(), outdated: Arc::default(), progress: Mutex::default(), wake, woken }
+        let (queue, (wanted, outdated, progress)) = (Arc::new(IndexQueue::new(wake.clone())), Default::default());
+        Indexing { wanted, outdated, progress, queue, wake, woken }
     }
 
     pub(super) fn wake(&self) {
         self.wake.try_send(()).ok();
+    }
+
+    /// The indexes that the chunk is to have.
+    pub(super) fn indexers_of(&self, id: ReplicaId) -> Option<Arc<[Arc<Indexer>]>> {
+        self.wanted.lock().indexers.get(&id).cloned()
     }
 
     /// The sort columns that the leader has named for the chunk.
@@ -85,14 +97,19 @@ impl Indexing {
 
 impl Store {
     /// Says which indexes and which order the chunks are to have, unless a newer list has arrived. Does not wait for any file.
-    pub fn set_indexes(&self, list: IndexList) {
+    pub fn set_indexes(&self, list: IndexList, makers: KeyMakers<'_>) {
+        let indexers = |keys: Vec<IndexKey>| {
+            let each = BTreeSet::from_iter(keys).into_iter().filter_map(|key| Indexer::new(key, makers));
+            each.map(Arc::new).collect::<Vec<_>>()
+        };
+        let tables = list.tables.into_iter().map(|(keys, replicas)| (indexers(keys), replicas)).collect();
         let indexing = &self.core.indexing;
         let mut wanted = indexing.wanted.lock();
         if wanted.version.map_or(list.is_partial, |known| list.version < known) {
             return;
         }
         wanted.version = Some(list.version);
-        let changed = update(&mut wanted.keys, list.tables, list.is_partial);
+        let changed = update(&mut wanted.indexers, tables, list.is_partial);
         indexing.outdated.lock().extend(changed);
         for id in update(&mut wanted.orders, list.orders, list.is_partial) {
             // This also puts the chunk on the agenda of compaction.
@@ -103,6 +120,12 @@ impl Store {
             }
         }
         indexing.wake();
+    }
+
+    /// The indexes that the chunk is to have, as far as this build can compute them.
+    pub fn index_keys(&self, chunk: ReplicaId) -> Vec<IndexKey> {
+        let indexers = self.core.indexing.indexers_of(chunk).unwrap_or_default();
+        indexers.iter().map(|indexer| indexer.key.clone()).collect()
     }
 
     /// Removes the index files that are no longer needed, and builds some that are missing. Returns how many it built.
@@ -127,23 +150,9 @@ impl Store {
 impl Core {
     pub(super) fn index_due(&self) -> Result<usize> {
         let mut progress = self.indexing.progress.lock();
-        if self.indexing.wanted.lock().version.is_none() {
-            return Ok(0);
-        }
-        // An edit of the manifest has reached the chunks when its lock is released.
-        drop(self.durable.lock());
-        let watch = self.watch(&self.state.lock());
-        let mut agenda = self.state.lock().chunks.take_agenda(Job::Indexing, &watch);
-        agenda.append(&mut self.indexing.outdated.lock());
-        for id in agenda {
-            self.attach_indexes(&mut progress, id, &watch);
-        }
-        if !progress.is_swept {
-            let used = progress.files.values().flatten().map(|index| index.path()).collect::<HashSet<_>>();
-            let files = index_files(self.vfs.as_ref(), &self.dir)?;
-            files.iter().filter(|path| !used.contains(path.as_path())).for_each(|path| self.remove_later(path));
-            progress.is_swept = true;
-        }
+        let Some(watch) = self.attach_changed(&mut progress)? else { return Ok(0) };
+        let index_blocks = || self.indexing.queue.build(&self.intakes, || self.check().is_ok());
+        index_blocks();
         let (mut tried, mut built) = (0, 0);
         while let Some(id) = progress.lacking.last() {
             if tried == ROUND_FILES_MAX {
@@ -153,9 +162,53 @@ impl Core {
             for missing in self.attach_indexes(&mut progress, id, &watch).into_iter().take(ROUND_FILES_MAX - tried) {
                 tried += 1;
                 built += usize::from(self.add_index(&mut progress, id, missing));
+                index_blocks();
             }
         }
         Ok(built)
+    }
+
+    /// Removes every index file whose segment the store no longer has, and waits until that is durable.
+    pub(super) fn purge_indexes(&self) -> Result<()> {
+        let mut progress = self.indexing.progress.lock();
+        let has_list = self.attach_changed(&mut progress)?.is_some();
+        let files = index_files(self.vfs.as_ref(), &self.dir)?;
+        let used = progress.files.values().flatten().map(|index| index.path()).collect::<HashSet<_>>();
+        // Without a list, no file has been opened. The name tells its segment, and those that remain will be wanted again.
+        let is_listed = |path: &Path| {
+            let has = |(id, number): (ReplicaId, u64)| self.indexable(id).iter().any(|it| it.record.number == number);
+            !has_list && segment_of_index(path).is_some_and(has)
+        };
+        for path in files.iter().filter(|path| !used.contains(path.as_path()) && !is_listed(path)) {
+            self.vfs.remove(path).map_err(StorageError::io("remove", path))?;
+        }
+        let dir = self.dir.join(INDEXES_DIR);
+        match self.vfs.exists(&dir).map_err(StorageError::io("look for", &dir))? {
+            true => self.vfs.sync_dir(&dir).map_err(StorageError::io(SYNC, &dir)),
+            false => Ok(()),
+        }
+    }
+
+    /// Follows the chunks and the list that have changed. `None` if no list has arrived yet.
+    fn attach_changed(&self, progress: &mut Progress) -> Result<Option<Watch>> {
+        if self.indexing.wanted.lock().version.is_none() {
+            return Ok(None);
+        }
+        // An edit of the manifest has reached the chunks when its lock is released.
+        drop(self.durable.lock());
+        let watch = self.watch(&self.state.lock());
+        let mut agenda = self.state.lock().chunks.take_agenda(Job::Indexing, &watch);
+        agenda.append(&mut self.indexing.outdated.lock());
+        for id in agenda {
+            self.attach_indexes(progress, id, &watch);
+        }
+        if !progress.is_swept {
+            let used = progress.files.values().flatten().map(|index| index.path()).collect::<HashSet<_>>();
+            let files = index_files(self.vfs.as_ref(), &self.dir)?;
+            files.iter().filter(|path| !used.contains(path.as_path())).for_each(|path| self.remove_later(path));
+            progress.is_swept = true;
+        }
+        Ok(Some(watch))
     }
 
     fn indexable(&self, id: ReplicaId) -> Arc<Vec<Arc<Segment>>> {
@@ -168,17 +221,17 @@ impl Core {
     /// also opens the files that are there. Returns those to be built, the newest first.
     fn attach_indexes(&self, progress: &mut Progress, id: ReplicaId, watch: &Watch) -> Vec<Missing> {
         let is_dropped = self.state.lock().dropped.contains(id);
-        let keys = match is_dropped {
-            true => self.indexing.wanted.lock().keys.remove(&id),
-            false => self.indexing.wanted.lock().keys.get(&id).cloned(),
+        let indexers = match is_dropped {
+            true => self.indexing.wanted.lock().indexers.remove(&id),
+            false => self.indexing.indexers_of(id),
         };
-        let (keys, mut used, mut missing) = (keys.unwrap_or_default(), Vec::new(), Vec::<Missing>::new());
+        let (indexers, mut used, mut missing) = (indexers.unwrap_or_default(), Vec::new(), Vec::<Missing>::new());
         let mut failed = progress.failed.remove(&id).unwrap_or_default();
         failed.retain(|_, retry| !watch.has_reached(Point::Time(*retry)));
         for segment in self.indexable(id).iter() {
             let (had, mut kept) = (segment.indexes.lock().clone(), Vec::new());
-            for key in keys.iter().filter(|key| needs_index(&segment.record, key)) {
-                match had.iter().find(|index| index.key() == key) {
+            for indexer in indexers.iter().filter(|indexer| needs_index(&segment.record, &indexer.key)) {
+                match had.iter().find(|index| *index.key() == indexer.key) {
                     Some(index) if !index.is_damaged() => {
                         kept.push(Arc::clone(index));
                         continue;
@@ -189,11 +242,11 @@ impl Core {
                     }
                     None => {}
                 }
-                let path = self.dir.join(INDEXES_DIR).join(index_file_name(id, &segment.record, key));
-                match (!progress.is_swept).then(|| self.open_index(id, segment, key, &path)) {
+                let path = self.dir.join(INDEXES_DIR).join(index_file_name(id, &segment.record, indexer));
+                match (!progress.is_swept).then(|| self.open_index(id, segment, indexer, &path)) {
                     Some(Ok(index)) => kept.push(index),
                     _ if failed.contains_key(&path) => {}
-                    _ => missing.push((Arc::clone(segment), key.clone(), path)),
+                    _ => missing.push((Arc::clone(segment), Arc::clone(indexer), path)),
                 }
             }
             used.extend(kept.iter().cloned());
@@ -211,8 +264,9 @@ impl Core {
     }
 
     /// Whether the file could be built.
-    fn add_index(&self, progress: &mut Progress, id: ReplicaId, (segment, key, path): Missing) -> bool {
-        match self.write_index(&segment, &key, &path).and_then(|()| self.open_index(id, &segment, &key, &path)) {
+    fn add_index(&self, progress: &mut Progress, id: ReplicaId, (segment, indexer, path): Missing) -> bool {
+        match self.write_index(&segment, &indexer, &path).and_then(|()| self.open_index(id, &segment, &indexer, &path))
+        {
             Ok(index) => {
                 segment.indexes.lock().push(Arc::clone(&index));
                 progress.files.entry(id).or_default().push(index);
@@ -234,8 +288,8 @@ impl Core {
 
     /// A segment with indexes is expected to serve lookups. It is loaded once it has them all.
     fn preload(&self, id: ReplicaId, segment: &Arc<Segment>) {
-        let keys = self.indexing.wanted.lock().keys.get(&id).cloned();
-        let wanted_count = keys.map(|keys| keys.iter().filter(|key| needs_index(&segment.record, key)).count());
+        let indexers = self.indexing.indexers_of(id);
+        let wanted_count = indexers.map(|all| all.iter().filter(|it| needs_index(&segment.record, &it.key)).count());
         let is_complete = wanted_count == Some(segment.indexes.lock().len());
         if is_complete && segment.record.place.is_local() && self.cache.should_preload(&segment.record) {
             // The reader that needs a damaged page reports it.
@@ -243,13 +297,13 @@ impl Core {
         }
     }
 
-    fn open_index(&self, id: ReplicaId, segment: &Segment, key: &IndexKey, path: &Path) -> Result<Arc<PageIndex>> {
+    fn open_index(&self, id: ReplicaId, segment: &Segment, indexer: &Indexer, path: &Path) -> Result<Arc<SortedIndex>> {
         let outdated = Arc::clone(&self.indexing.outdated);
         let on_damage = Box::new(move || outdated.lock().extend([id]));
-        PageIndex::open(&self.vfs, path, &segment.record, key, on_damage).map(Arc::new)
+        SortedIndex::open(&self.vfs, path, &segment.record, indexer, on_damage).map(Arc::new)
     }
 
-    fn write_index(&self, segment: &Segment, key: &IndexKey, path: &Path) -> Result<()> {
+    fn write_index(&self, segment: &Segment, indexer: &Indexer, path: &Path) -> Result<()> {
         self.check()?;
         let (vfs, dir, new) = (self.vfs.as_ref(), self.dir.join(INDEXES_DIR), path.with_file_name(NEW_FILE));
         // Old segments must not push those that queries use out of `files`.
@@ -257,12 +311,7 @@ impl Core {
         if !vfs.exists(&dir).unwrap_or(false) {
             vfs.create_dir(&dir).map_err(StorageError::io("create", &dir))?;
         }
-        let file = vfs.create(&new).map_err(StorageError::io("create", &new))?;
-        build_index(&open, key, &mut |bytes| {
-            self.check()?;
-            file.append(&[bytes]).map_err(StorageError::io("write", &new))
-        })?;
-        file.sync().map_err(StorageError::io(SYNC, &new))?;
+        build_index(&open, indexer, vfs, &new, &|| self.check())?;
         vfs.rename(&new, path).map_err(StorageError::io("rename", &new))
     }
 }

@@ -1,11 +1,13 @@
 //! The split block Bloom filter that Parquet's specification describes. A hash picks one block, and one bit in each of its words.
 
-use super::terms::{Lookup, of_values};
-use arrow::array::ArrayRef;
-use arrow::datatypes::DataType;
-use proto::{IndexTerms, PredicateKind};
+use super::key::{Class, Values};
+use arrow::array::{Array, ArrayRef};
+use proto::{KeyList, ScalarRef};
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) const BLOCK_BYTES: usize = 32;
+/// So many blocks of a file are read together.
+pub(super) const PAGE_BLOCKS: usize = 512;
 /// About one lookup in 2,500 is a false positive.
 const BITS_PER_TERM: usize = 20;
 const SALTS: [u32; 8] =
@@ -38,25 +40,33 @@ pub(super) fn contains(block: &Block, hash: u64) -> bool {
 
 /// A filter of integers or texts in memory.
 pub struct ValueFilter {
-    data_type: DataType,
+    class: Class,
     blocks: Vec<Block>,
 }
 
 impl ValueFilter {
     /// `None` for values of another type.
-    pub fn of(values: &ArrayRef) -> Option<ValueFilter> {
-        let count = blocks_for(values.len());
+    pub fn of(array: &ArrayRef) -> Option<ValueFilter> {
+        let (values, count) = (Values::of(array)?, blocks_for(array.len()));
         let mut blocks = vec![[0; BLOCK_BYTES]; count];
-        of_values(&IndexTerms::Value, values, &mut |hash| insert(&mut blocks[block_of(hash, count)], hash))?;
-        Some(ValueFilter { data_type: values.data_type().clone(), blocks })
+        for value in (0..array.len()).filter_map(|at| values.get(at)) {
+            let hash = hash_of(value)?;
+            insert(&mut blocks[block_of(hash, count)], hash);
+        }
+        Some(ValueFilter { class: values.class(), blocks })
     }
 
-    pub fn may_match(&self, kind: &PredicateKind) -> bool {
+    pub fn may_have_any(&self, keys: &KeyList) -> bool {
         let has = |hash: u64| contains(&self.blocks[block_of(hash, self.blocks.len())], hash);
-        match Lookup::of(&IndexTerms::Value, &self.data_type, kind) {
-            Some(Lookup::Any(hashes)) => hashes.0.iter().copied().any(has),
-            Some(Lookup::All(lists)) => lists.into_iter().any(|hashes| hashes.into_iter().all(has)),
-            None => true,
-        }
+        (0..keys.len()).map(|at| keys.get(at)).any(|key| Class::of(key) != self.class || hash_of(key).is_none_or(has))
+    }
+}
+
+/// `None` for a float, because equal ones may have other bits.
+fn hash_of(value: ScalarRef<'_>) -> Option<u64> {
+    match value {
+        ScalarRef::Int(value) => Some(xxh3_64(&value.to_le_bytes())),
+        ScalarRef::Bytes(bytes) => Some(xxh3_64(bytes)),
+        ScalarRef::Float(_) => None,
     }
 }

@@ -1,176 +1,177 @@
-//! Makes the bytes of an index from its segment, one stripe at a time. The same segment and key always give the same bytes.
+//! Makes an index of a segment or of rows in memory. The same rows and key always give the same bytes.
 
-use super::bloom::{BLOCK_BYTES, block_of, blocks_for, insert};
-use super::file::{CRC_BYTES, Footer, STRIPE_PAGES_MAX, Stripe, index_file_name, is_sorted_key, line_crc};
+use super::bloom::{BLOCK_BYTES, PAGE_BLOCKS, block_of, blocks_for, insert};
+use super::file::{Filter, Footer, SortedIndex, seed_of};
+use super::frames::Frames;
+use super::indexer::{Indexer, parts_of};
+use super::key::Class;
 use super::labels::has_many_short_series;
-use super::terms::of_values;
+use super::sorter::Sorter;
+use super::writer::{LeafWriter, write_tree};
 use crate::address::{Part, PartView};
-use crate::error::{Result, StorageError};
+use crate::error::{Result, SYNC, StorageError};
 use crate::projection::{Projection, ScanColumn};
-use crate::{OpenSegment, PAGE_ROWS, SegmentRecord, SegmentScan, Selection};
-use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type};
-use foldhash::HashSet;
-use proto::{CommitSeq, IndexKey, IndexTerms, ReplicaId};
+use crate::{KeyRange, OpenSegment, PAGE_ROWS, SegmentRecord, SegmentScan};
+use arrow::array::ArrayRef;
+use proto::{ColumnId, CommitSeq, IndexKey, KeyPart, ReplicaId};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use vfs::Vfs;
-
-/// A page with more distinct terms gets no filter. A stripe ends before its filters are sized for more.
-const TERMS_MAX: usize = 1 << 20;
-
-type Sink<'a> = dyn FnMut(&[u8]) -> Result<()> + 'a;
+use vfs::{Vfs, VfsFile};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Whether the segment is to have a file for this key of its table.
 pub fn needs_index(record: &SegmentRecord, key: &IndexKey) -> bool {
-    key.terms != IndexTerms::Labels || has_many_short_series(record)
+    match key.parts.first() {
+        Some(KeyPart::Labels(_)) => has_many_short_series(record),
+        _ => !repeats_order(record, key) || (has_filter(key) && !is_dense(record)),
+    }
 }
 
-/// Passes the bytes of the index file to `sink`, piece by piece.
+/// The smallest and the largest value of each page then find the rows.
+fn repeats_order(record: &SegmentRecord, key: &IndexKey) -> bool {
+    key.parts.len() <= record.sort.len()
+        && key.parts.iter().zip(&record.sort).all(|(part, column)| *part == KeyPart::Column(*column))
+}
+
+fn has_filter(key: &IndexKey) -> bool {
+    key.is_probed && matches!(key.parts[..], [KeyPart::Column(_)])
+}
+
+/// Whether the first sort column has integers that could fill half of their range. Few absent keys then lie within it.
+fn is_dense(record: &SegmentRecord) -> bool {
+    let listed = record.ranges.iter().flat_map(|all| all.iter()).find(|(id, _)| record.sort.first() == Some(id));
+    let range = record.keys.as_ref().or_else(|| listed?.1.as_ref());
+    matches!(range, Some(KeyRange::Int(min, max)) if max.abs_diff(*min) < 2 * record.rows)
+}
+
+/// Writes a durable file, but for its name. Another file beside it is needed meanwhile. The build ends if `check` fails.
 ///
 /// # Errors
-/// Those of a scan, and of `sink`.
+/// Those of a scan, of the disk and of `check`. The file may then be there in part.
 pub fn build_index(
     segment: &Arc<OpenSegment>,
-    key: &IndexKey,
-    sink: &mut dyn FnMut(&[u8]) -> Result<()>,
+    indexer: &Indexer,
+    vfs: &dyn Vfs,
+    path: &Path,
+    check: &dyn Fn() -> Result<()>,
 ) -> Result<()> {
-    let footer = Footer { key: key.clone(), segment_crc: segment.record.tail_crc, stripes: Vec::new() };
-    let mut builder = Builder { footer, offset: 0, rows: 0..0, pages: Vec::new(), ascended_to: None };
-    // A segment that is older than the column gets no stripes.
-    if let Some(field) = segment.field(key.column) {
-        let projection = Projection::new(vec![ScanColumn { id: key.column, field, missing: None }]);
-        let ends = segment.group_starts.iter().skip(1).copied().chain([segment.record.rows as u32]);
-        for (start, end) in segment.group_starts.iter().copied().zip(ends) {
-            builder.add_group(segment, &projection, start..end, sink)?;
+    let (seed, scratch) = (seed_of(&segment.record, indexer), path.with_extension("scratch"));
+    let create = |path: &Path| -> Result<Arc<dyn VfsFile>> {
+        // A failed build may not have been able to remove it.
+        if vfs.exists(path).map_err(StorageError::io("look for", path))? {
+            vfs.remove(path).map_err(StorageError::io("remove", path))?;
         }
+        vfs.create(path).map_err(StorageError::io("create", path))
+    };
+    let file = create(path)?;
+    let make_scratch = || -> Result<Frames> { Ok(Frames::in_file(create(&scratch)?, &scratch, seed)) };
+    let mut frames = Frames::in_file(Arc::clone(&file), path, seed).compressing();
+    let footer = write_segment(segment, indexer, Sorter::new(&make_scratch), &mut frames, check);
+    if vfs.exists(&scratch).unwrap_or(false) {
+        vfs.remove(&scratch).map_err(StorageError::io("remove", &scratch))?;
     }
-    sink(&builder.footer.encode())
+    let footer = Footer { seed, ..footer? };
+    frames.flush()?;
+    file.append(&[footer.encode().as_slice()]).map_err(StorageError::io("write", path))?;
+    file.sync().map_err(StorageError::io(SYNC, path))
 }
 
-/// Checks that an index file has exactly what its segment gives. A file that is left over from another segment passes, because the
-/// store never uses it.
+fn write_segment(
+    segment: &Arc<OpenSegment>,
+    indexer: &Indexer,
+    mut sorter: Sorter<'_>,
+    frames: &mut Frames,
+    check: &dyn Fn() -> Result<()>,
+) -> Result<Footer> {
+    let (record, ids) = (&segment.record, indexer.columns());
+    let mut classes = vec![None; parts_of(&indexer.key).len()];
+    let columns = ids.iter().map(|id| Some(ScanColumn { id: *id, field: segment.field(*id)?, missing: None }));
+    match columns.collect::<Option<Vec<_>>>() {
+        // Its rows read as the default of the column that it lacks, which the store does not know.
+        None => sorter.push(&[], 0..record.rows as u32)?,
+        Some(columns) => {
+            let (view, mut end) = (PartView::whole(ReplicaId(0), Part::segment(record.number)), 0);
+            let projection = Projection::new(columns);
+            for batch in SegmentScan::new(Arc::clone(segment), view, projection, &[], CommitSeq::MAX, PAGE_ROWS)? {
+                let batch = batch?;
+                check()?;
+                let rows = end..end + batch.num_rows() as u32;
+                end = rows.end;
+                let column = |id: ColumnId| ids.binary_search(&id).ok().map(|at| Arc::clone(batch.column(at)));
+                indexer.add(&column, rows, &mut classes, &mut sorter)?;
+            }
+            assert_eq!(u64::from(end), record.rows, "a scan without predicates returns all rows");
+        }
+    }
+    let contents = Contents { has_tree: !repeats_order(record, &indexer.key), has_filter: has_filter(&indexer.key) };
+    contents.write(sorter, classes, record.rows as u32, frames, check)
+}
+
+/// `columns` gives the values of a column in some of the rows, or `None` if they lack it.
 ///
 /// # Errors
-/// `Damaged`, and the disk's.
-pub fn check_index(vfs: &dyn Vfs, path: &Path, chunk: ReplicaId, segment: &Arc<OpenSegment>) -> Result<()> {
-    let file = vfs.open(path).map_err(StorageError::io("open", path))?;
-    let (footer, _) = Footer::read(file.as_ref(), path)?;
-    if !path.ends_with(index_file_name(chunk, &segment.record, &footer.key)) {
-        return Ok(());
+/// None, since no file is involved.
+pub fn index_in_memory(
+    indexer: &Indexer,
+    rows_count: u32,
+    columns: &dyn Fn(ColumnId, Range<u32>) -> Option<ArrayRef>,
+) -> Result<SortedIndex> {
+    let make_scratch = || -> Result<Frames> { Ok(Frames::in_memory()) };
+    let (mut sorter, mut classes) = (Sorter::new(&make_scratch), vec![None; parts_of(&indexer.key).len()]);
+    for start in (0..rows_count).step_by(PAGE_ROWS) {
+        let rows = start..rows_count.min(start + PAGE_ROWS as u32);
+        indexer.add(&|id| columns(id, rows.clone()), rows.clone(), &mut classes, &mut sorter)?;
     }
-    let mut offset = 0;
-    build_index(segment, &footer.key, &mut |expected| {
-        let mut found = vec![0; expected.len()];
-        file.read_at(offset, &mut found).map_err(StorageError::io("read", path))?;
-        if found != expected {
-            return Err(StorageError::damaged(path, offset, "the index does not match its segment"));
-        }
-        offset += found.len() as u64;
-        Ok(())
-    })
+    let (contents, mut frames) = (Contents { has_tree: true, has_filter: false }, Frames::in_memory());
+    let footer = contents.write(sorter, classes, rows_count, &mut frames, &|| Ok(()))?;
+    Ok(SortedIndex::in_memory(indexer.key.clone(), footer, frames.into_bytes()))
 }
 
-struct Builder {
-    footer: Footer,
-    offset: u64,
-    /// The rows of the open stripe, and the distinct hashes of each of its pages.
-    rows: Range<u32>,
-    pages: Vec<Vec<u64>>,
-    /// The last value, while the row group has only integers in ascending order. The ranges of its pages find those.
-    ascended_to: Option<i64>,
+struct Contents {
+    has_tree: bool,
+    has_filter: bool,
 }
 
-impl Builder {
-    fn add_group(
-        &mut self,
-        segment: &Arc<OpenSegment>,
-        projection: &Projection,
-        group: Range<u32>,
-        sink: &mut Sink<'_>,
-    ) -> Result<()> {
-        let is_key = is_sorted_key(&segment.record, &self.footer.key);
-        let view = PartView::whole(ReplicaId(0), Part::segment(segment.record.number));
-        let (segment, selection) = (Arc::clone(segment), Selection::at(group.clone()));
-        let scan = SegmentScan::of(
-            segment,
-            view,
-            projection.clone(),
-            &[],
-            selection,
-            CommitSeq::MAX,
-            PAGE_ROWS,
-            Arc::default(),
-        )?;
-        (self.rows, self.ascended_to) = (group.start..group.start, Some(i64::MIN));
-        let (mut hashes, mut row) = (HashSet::<u64>::default(), group.start);
-        for batch in scan {
-            let mut values = Arc::clone(batch?.column(0));
-            self.ascended_to = self.ascended_to.and_then(|last| ascended(last, &values, is_key));
-            while !values.is_empty() {
-                let page_end = group.end.min(self.rows.end + PAGE_ROWS as u32);
-                let count = values.len().min((page_end - row) as usize);
-                let mut add = |hash: u64| {
-                    if hashes.len() <= TERMS_MAX {
-                        hashes.insert(hash);
-                    }
-                };
-                let Some(()) = of_values(&self.footer.key.terms, &values.slice(0, count), &mut add) else {
-                    return Ok(());
-                };
-                (values, row) = (values.slice(count, values.len() - count), row + count as u32);
-                if row == page_end {
-                    self.add_page(hashes.drain().collect(), page_end, sink)?;
-                }
+impl Contents {
+    fn write(
+        &self,
+        mut sorter: Sorter<'_>,
+        classes: Vec<Option<Class>>,
+        rows_count: u32,
+        frames: &mut Frames,
+        check: &dyn Fn() -> Result<()>,
+    ) -> Result<Footer> {
+        sorter.finish()?;
+        let mut blocks = vec![[0; BLOCK_BYTES]; if self.has_filter { blocks_for(sorter.keys_count) } else { 0 }];
+        let (mut leaves, mut runs_count) = (LeafWriter::new(frames), 0_usize);
+        let (mut first_key, mut last_key) = (None::<Vec<u8>>, Vec::<u8>::new());
+        let (mut unknown_count, mut unknown_end) = (0_u64, 0_u32);
+        sorter.visit(&mut |key, rows| {
+            runs_count += 1;
+            if runs_count.is_multiple_of(PAGE_ROWS) {
+                check()?;
             }
+            if key.is_empty() {
+                unknown_count += u64::from(rows.end.saturating_sub(rows.start.max(unknown_end)));
+                unknown_end = rows.end.max(unknown_end);
+            } else if self.has_filter && last_key != key {
+                let (hash, count) = (xxh3_64(key), blocks.len());
+                insert(&mut blocks[block_of(hash, count)], hash);
+                first_key.get_or_insert_with(|| key.to_vec());
+                key.clone_into(&mut last_key);
+            }
+            if self.has_tree { leaves.push(key, rows) } else { Ok(()) }
+        })?;
+        let leaves = leaves.finish()?;
+        let (root, height, ordinals_count) = write_tree(leaves, frames)?;
+        let mut filter = None;
+        if let Some(first_key) = first_key.filter(|_| unknown_count == 0) {
+            let pages = blocks.chunks(PAGE_BLOCKS).map(|page| frames.push(page.as_flattened(), false));
+            let offset = pages.collect::<Result<Vec<_>>>()?[0].offset;
+            filter = Some(Filter { offset, blocks_count: blocks.len(), first_key, last_key });
         }
-        self.end_stripe(sink)
+        let has_tree = self.has_tree;
+        Ok(Footer { seed: 0, rows_count, classes, has_tree, root, height, ordinals_count, unknown_count, filter })
     }
-
-    fn add_page(&mut self, hashes: Vec<u64>, end: u32, sink: &mut Sink<'_>) -> Result<()> {
-        let most = self.pages.iter().map(Vec::len).fold(hashes.len(), usize::max);
-        if self.pages.len() == STRIPE_PAGES_MAX || most * (self.pages.len() + 1) > TERMS_MAX {
-            self.end_stripe(sink)?;
-        }
-        self.rows.end = end;
-        match hashes.len() > TERMS_MAX {
-            true => self.rows.start = end,
-            false => self.pages.push(hashes),
-        }
-        Ok(())
-    }
-
-    fn end_stripe(&mut self, sink: &mut Sink<'_>) -> Result<()> {
-        let (pages, rows) = (std::mem::take(&mut self.pages), self.rows.clone());
-        self.rows.start = rows.end;
-        let Some(most) = pages.iter().map(Vec::len).max().filter(|_| self.ascended_to.is_none()) else { return Ok(()) };
-        let lines_count = blocks_for(most);
-        let mut blocks = vec![[0; BLOCK_BYTES]; lines_count * pages.len()];
-        for (page, hashes) in pages.iter().enumerate() {
-            hashes
-                .iter()
-                .for_each(|hash| insert(&mut blocks[block_of(*hash, lines_count) * pages.len() + page], *hash));
-        }
-        let mut bytes = Vec::with_capacity(blocks.len() * BLOCK_BYTES + lines_count * CRC_BYTES);
-        for line in blocks.chunks(pages.len()) {
-            let crc = line_crc(self.offset + bytes.len() as u64, line.as_flattened());
-            bytes.extend_from_slice(line.as_flattened());
-            bytes.extend_from_slice(&crc);
-        }
-        self.footer.stripes.push(Stripe { rows, offset: self.offset, lines_count, lines_read: 0.into() });
-        self.offset += bytes.len() as u64;
-        sink(&bytes)
-    }
-}
-
-/// The last of the values, if they are integers that ascend from `last` on. Those of a sorted key must also fill half of their range,
-/// or else absent keys would be looked for in the pages of every segment.
-fn ascended(last: i64, values: &ArrayRef, is_key: bool) -> Option<i64> {
-    let values = values.data_type().is_signed_integer().then(|| cast(values, &DataType::Int64).ok())??;
-    let mut integers = values.as_primitive::<Int64Type>().iter().flatten().peekable();
-    let first = integers.peek().copied().unwrap_or(last);
-    let last = integers.try_fold(last, |last, value| (last <= value).then_some(value))?;
-    (!is_key || last.abs_diff(first) < 2 * values.len() as u64).then_some(last)
 }

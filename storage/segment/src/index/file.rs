@@ -1,82 +1,127 @@
-//! An index file.
+//! An index as a whole.
 //!
 //! ```text
-//! file    stripe…  footer (JSON)  footer's length (u32)  footer's crc32c (u32)
-//! stripe  line…                   one for each block of the filters, which all have the same size
-//! line    block…  crc32c (u32)    that block of each page's filter; the checksum is seeded with the line's offset
+//! file  leaf… | node of the next level… | root | page of the filter… | footer (JSON) | footer's length u32 | footer's crc32c u32
 //! ```
-//! A stripe covers consecutive pages of one row group. Nothing is known about rows that no stripe covers.
+//! All but the footer are `frames`.
 
+use super::frames::{CRC_BYTES, HEADER_BYTES, Place, read_frame};
+use super::indexer::Indexer;
+use super::key::Class;
+use crate::SegmentRecord;
 use crate::error::{Result, StorageError};
 use crate::page_cache::SegmentPages;
-use crate::{PAGE_ROWS, SegmentRecord};
-use proto::{IndexKey, IndexTerms, ReplicaId};
+use arrow::buffer::ScalarBuffer;
+use proto::{IndexKey, ReplicaId};
 use serde::{Deserialize, Serialize};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use vfs::{Vfs, VfsFile};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// It is part of a file's name, so a change of the format or of the hashes only has the files built again.
-const VERSION: u32 = 1;
-/// That of the index of a [sorted key](is_sorted_key).
-const SORTED_KEY_VERSION: u32 = 2;
-/// It keeps a line short.
-pub(super) const STRIPE_PAGES_MAX: usize = 64;
-pub(super) const CRC_BYTES: usize = 4;
+/// It is part of a file's name, so a change of the format only has the files built again.
+const VERSION: u32 = 3;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Footer {
-    pub key: IndexKey,
-    pub segment_crc: u32,
-    pub stripes: Vec<Stripe>,
+    /// That of the checksums. It tells the files of different segments and keys apart.
+    pub seed: u32,
+    pub rows_count: u32,
+    /// Of each part. `None` if it has no value that could be of another class than a bound.
+    pub classes: Vec<Option<Class>>,
+    /// Otherwise the segment is sorted by the key, and the file has only a filter.
+    pub has_tree: bool,
+    /// `None` if no row has a key.
+    pub root: Option<Place>,
+    /// The number of levels above the leaves.
+    pub height: usize,
+    pub ordinals_count: u64,
+    /// So many rows have the empty key, and with it the first ordinals.
+    pub unknown_count: u64,
+    pub filter: Option<Filter>,
 }
 
+/// A Bloom filter of the keys of all rows.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Stripe {
-    pub rows: Range<u32>,
+pub(super) struct Filter {
     pub offset: u64,
-    pub lines_count: usize,
-    /// The lines that lookups have read singly since the stripe was last read whole.
-    #[serde(skip)]
-    pub lines_read: AtomicUsize,
+    pub blocks_count: usize,
+    pub first_key: Vec<u8>,
+    pub last_key: Vec<u8>,
 }
 
-/// The index of one segment for one key. Its footer is in memory, and the file is open only during a lookup.
-pub struct PageIndex {
-    pub(super) vfs: Arc<dyn Vfs>,
-    path: PathBuf,
+/// The index of one segment or block for one key.
+pub struct SortedIndex {
+    key: IndexKey,
     bytes: u64,
     pub(super) footer: Footer,
-    /// Whole stripes, by their offsets.
-    pub(super) cached: OnceLock<SegmentPages>,
-    is_damaged: AtomicBool,
-    on_damage: Box<dyn Fn() + Send + Sync>,
+    pub(super) medium: Medium,
 }
 
-/// The name depends on the segment's checksum, because a crash can give the segment's number to other rows.
-pub fn index_file_name(chunk: ReplicaId, record: &SegmentRecord, key: &IndexKey) -> String {
-    let (major, minor, _) = char::UNICODE_VERSION;
-    let version = match key.terms {
-        // A later Unicode may give a letter another case.
-        IndexTerms::Caseless | IndexTerms::Trigrams => u32::from_be_bytes([major, minor, 0, 0]) + VERSION,
-        IndexTerms::Lexemes(_) => u32::from_be_bytes([major, minor, textsearch::LEXEMES_VERSION, 0]) + VERSION,
-        _ if is_sorted_key(record, key) => SORTED_KEY_VERSION,
-        _ => VERSION,
-    };
-    let identity = serde_json::to_vec(&(version, PAGE_ROWS, record.tail_crc, record.bytes, key));
-    format!("{chunk}-{}-{:016x}.index", record.number, xxh3_64(&identity.expect("numbers and strings always encode")))
+pub(super) enum Medium {
+    Memory(ScalarBuffer<u8>),
+    File(IndexFile),
 }
 
-/// Whether a plain table's segment is sorted by the column. Its values then ascend even if they are random.
-pub(super) fn is_sorted_key(record: &SegmentRecord, key: &IndexKey) -> bool {
-    record.time.is_none() && record.sort.first() == Some(&key.column)
+/// It is open only during a lookup.
+pub(super) struct IndexFile {
+    pub vfs: Arc<dyn Vfs>,
+    pub path: PathBuf,
+    /// Its frames, by their offsets.
+    pub cached: OnceLock<SegmentPages>,
+    pub is_damaged: AtomicBool,
+    pub on_damage: Box<dyn Fn() + Send + Sync>,
 }
 
-pub(super) fn line_crc(offset: u64, blocks: &[u8]) -> [u8; CRC_BYTES] {
-    crc32c::crc32c_append(offset as u32, blocks).to_le_bytes()
+/// The name depends on the segment's checksum, because a crash can give the segment's number to other rows. The files of Bloom
+/// filters that release 0.5.0 writes have hyphens in their names, so neither release checks those of the other.
+pub fn index_file_name(chunk: ReplicaId, record: &SegmentRecord, indexer: &Indexer) -> String {
+    format!("{chunk}_{}_{:016x}.index", record.number, identity(record, indexer))
+}
+
+/// The chunk and the number of the segment in such a name.
+pub fn segment_of_index(path: &Path) -> Option<(ReplicaId, u64)> {
+    let mut parts = path.file_name()?.to_str()?.split('_');
+    Some((ReplicaId(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?))
+}
+
+fn identity(record: &SegmentRecord, indexer: &Indexer) -> u64 {
+    let key = &indexer.key;
+    let all = serde_json::to_vec(&(VERSION, record.tail_crc, record.bytes, &key.parts, key.is_probed, &indexer.versions));
+    xxh3_64(&all.expect("numbers and strings always encode"))
+}
+
+pub(super) fn seed_of(record: &SegmentRecord, indexer: &Indexer) -> u32 {
+    identity(record, indexer) as u32
+}
+
+/// Checks all checksums of an index file, and that it has the right name.
+///
+/// # Errors
+/// `Damaged`, and the disk's.
+pub fn check_index(vfs: &dyn Vfs, path: &Path) -> Result<()> {
+    let file = vfs.open(path).map_err(StorageError::io("open", path))?;
+    let (footer, end, _) = Footer::read(file.as_ref(), path)?;
+    if !path.to_string_lossy().ends_with(&format!("{:08x}.index", footer.seed)) {
+        return Err(misplaced(path));
+    }
+    let mut offset = 0;
+    while offset < end {
+        let mut stored = [0; 2];
+        file.read_at(offset, &mut stored).map_err(StorageError::io("read", path))?;
+        let length = HEADER_BYTES + usize::from(u16::from_le_bytes(stored)) + CRC_BYTES;
+        if offset + length as u64 > end {
+            return Err(StorageError::damaged(path, offset, "a page of the index is too long"));
+        }
+        read_frame(file.as_ref(), path, footer.seed, Place { offset, length })?;
+        offset += length as u64;
+    }
+    Ok(())
+}
+
+fn misplaced(path: &Path) -> StorageError {
+    StorageError::damaged(path, 0, "the index belongs to another segment or key")
 }
 
 impl Footer {
@@ -85,8 +130,8 @@ impl Footer {
         [&json[..], &(json.len() as u32).to_le_bytes()[..], &crc32c::crc32c(&json).to_le_bytes()[..]].concat()
     }
 
-    /// Also returns the length of the file.
-    pub(super) fn read(file: &dyn VfsFile, path: &Path) -> Result<(Footer, u64)> {
+    /// Also returns where it begins, and the length of the file.
+    fn read(file: &dyn VfsFile, path: &Path) -> Result<(Footer, u64, u64)> {
         let bytes = file.len().map_err(StorageError::io("read", path))?;
         let damaged = || StorageError::damaged(path, bytes, "the footer of the index is damaged");
         let (end, mut words) = (bytes.checked_sub(8).ok_or_else(damaged)?, [[0u8; 4]; 2]);
@@ -98,11 +143,16 @@ impl Footer {
         if crc32c::crc32c(&json) != crc {
             return Err(damaged());
         }
-        Ok((serde_json::from_slice(&json).map_err(|_| damaged())?, bytes))
+        Ok((serde_json::from_slice(&json).map_err(|_| damaged())?, start, bytes))
+    }
+
+    /// Whether bounds of these classes can be compared with the values of the parts at these positions.
+    pub(super) fn compares_with(&self, classes: &[(usize, Class)]) -> bool {
+        classes.iter().all(|(part, class)| self.classes[*part].is_none_or(|own| own == *class))
     }
 }
 
-impl PageIndex {
+impl SortedIndex {
     /// A lookup that fails calls `on_damage`.
     ///
     /// # Errors
@@ -111,24 +161,33 @@ impl PageIndex {
         vfs: &Arc<dyn Vfs>,
         path: &Path,
         record: &SegmentRecord,
-        key: &IndexKey,
+        indexer: &Indexer,
         on_damage: Box<dyn Fn() + Send + Sync>,
-    ) -> Result<PageIndex> {
+    ) -> Result<SortedIndex> {
         let file = vfs.open(path).map_err(StorageError::io("open", path))?;
-        let (footer, bytes) = Footer::read(file.as_ref(), path)?;
-        if footer.key != *key || footer.segment_crc != record.tail_crc {
-            return Err(StorageError::damaged(path, 0, "the index belongs to another segment or column"));
+        let (footer, _, bytes) = Footer::read(file.as_ref(), path)?;
+        if footer.seed != seed_of(record, indexer) {
+            return Err(misplaced(path));
         }
         let (cached, is_damaged) = Default::default();
-        Ok(PageIndex { vfs: Arc::clone(vfs), path: path.to_owned(), bytes, footer, cached, is_damaged, on_damage })
+        let file = IndexFile { vfs: Arc::clone(vfs), path: path.to_owned(), cached, is_damaged, on_damage };
+        Ok(SortedIndex { key: indexer.key.clone(), bytes, footer, medium: Medium::File(file) })
+    }
+
+    pub(super) fn in_memory(key: IndexKey, footer: Footer, frames: ScalarBuffer<u8>) -> SortedIndex {
+        SortedIndex { key, bytes: frames.len() as u64, footer, medium: Medium::Memory(frames) }
     }
 
     pub fn key(&self) -> &IndexKey {
-        &self.footer.key
+        &self.key
     }
 
+    /// It is empty for an index in memory.
     pub fn path(&self) -> &Path {
-        &self.path
+        match &self.medium {
+            Medium::File(file) => &file.path,
+            Medium::Memory(_) => Path::new(""),
+        }
     }
 
     pub fn bytes(&self) -> u64 {
@@ -137,11 +196,13 @@ impl PageIndex {
 
     /// Whether a lookup has failed. The file should then be built again.
     pub fn is_damaged(&self) -> bool {
-        self.is_damaged.load(Ordering::Relaxed)
+        matches!(&self.medium, Medium::File(file) if file.is_damaged.load(Ordering::Relaxed))
     }
 
-    pub(super) fn note_damage(&self) {
-        self.is_damaged.store(true, Ordering::Relaxed);
-        (self.on_damage)();
+    /// From now on, what is read of the file goes into the cache that has these pages.
+    pub(crate) fn share_cache(&self, pages: &SegmentPages) {
+        if let Medium::File(file) = &self.medium {
+            file.cached.get_or_init(|| pages.for_another_file());
+        }
     }
 }

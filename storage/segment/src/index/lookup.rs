@@ -1,166 +1,249 @@
-//! Asks an index about pages, each for the keys that its statistics have left.
-//!
-//! A hash needs one line of a stripe. Once single lines have cost about as much as the stripe, it is read whole and offered to the page
-//! cache. So a long key list reads a stripe once, and repeated lookups read nothing.
+//! Turns the predicates of a scan into ranges of keys. As in any B-tree, equalities on the first parts of a key make prefixes, and
+//! the next part may have a range or give the order.
 
-use super::bloom::{BLOCK_BYTES, block_of, contains};
-use super::file::{CRC_BYTES, PageIndex, Stripe, line_crc};
-use super::terms::Lookup;
-use crate::PAGE_ROWS;
-use crate::page_cache::{CachedPage, SegmentPages};
-use arrow::array::{AsArray, UInt8Array};
-use arrow::buffer::ScalarBuffer;
-use arrow::datatypes::UInt8Type;
-use foldhash::HashMap;
-use proto::ScanTally;
-use std::ops::Range;
+use super::indexer::{has_terms, parts_of};
+use super::key::{AFTER_PARTS, AFTER_VALUES, BEFORE_VALUES, Class, EncodedList, NULL, encoded};
+use super::labels;
+use proto::{ColumnPredicate, IndexCondition, IndexKey, KeyPart, MovingBound, PredicateKind, Scalar, ScalarRef};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use vfs::VfsFile;
 
-/// With more keys for one page, a false positive is likely, so it is cheaper to read the page at once.
-const PAGE_KEYS_MAX: usize = PAGE_ROWS / 4;
-/// A single line costs as much as so many lines of a whole stripe.
-const LINE_COST: usize = 4;
+/// Lists of several parts are multiplied up to so many prefixes.
+const PREFIXES_MAX: usize = 1024;
+/// An order is merged from the keys of at most so many prefixes.
+const ORDERED_PREFIXES_MAX: usize = 64;
+/// A reader that wants more rows is served sooner by whole pages than by single rows.
+const ORDERED_ROWS_MAX: usize = 4096;
+/// A key of a list costs as much as a look at so many rows, unless the list is shorter than the second number.
+pub(super) const KEY_ROWS: usize = 32;
+pub(super) const FEW_KEYS: usize = 64;
 
-/// A page that statistics have not excluded.
-pub(crate) struct Candidate {
-    pub rows: Range<u32>,
-    /// The positions in a key list of the keys that it may have. `None`: any.
-    pub keys: Option<Range<usize>>,
+/// What some indexes can do for a scan. It names them by their positions.
+pub struct Lookups {
+    pub(super) selection: Option<Lookup>,
+    pub(super) order: Option<Order>,
 }
 
-impl PageIndex {
-    /// Whoever needs a stripe that cannot be read reports that.
-    pub(crate) fn preload(&self, cache: &SegmentPages, tally: &ScanTally) {
-        let cache = self.cached.get_or_init(|| cache.for_another_file());
-        for stripe in self.footer.stripes.iter().take_while(|_| cache.has_spare_room()) {
-            let mut reader = StripeReader::new(self, stripe, Some(cache), tally);
-            if reader.whole.is_none() && reader.read_whole().is_none() {
-                break;
-            }
-        }
-    }
+pub(super) enum Lookup {
+    Keys(KeyRanges),
+    All(Vec<Lookup>),
+    Any(Vec<Lookup>),
+}
 
-    /// The rows of the candidates that may match. `None` if the file cannot be read.
-    pub(crate) fn select(
-        &self,
-        candidates: &[Candidate],
-        lookup: &Lookup,
-        cache: Option<&SegmentPages>,
-        tally: &ScanTally,
-    ) -> Option<Vec<Range<u32>>> {
-        let cache = cache.map(|cache| self.cached.get_or_init(|| cache.for_another_file()));
-        let (mut left, mut reader) = (Vec::<Range<u32>>::new(), None::<StripeReader<'_>>);
-        for Candidate { rows, keys } in candidates {
-            let mut start = rows.start;
-            while start < rows.end {
-                let (mut end, mut may_match) = (rows.end, true);
-                if let Some(stripe) = self.footer.stripes.iter().find(|stripe| stripe.rows.contains(&start)) {
-                    reader.take_if(|reader| reader.stripe.rows != stripe.rows);
-                    let reader = reader.get_or_insert_with(|| StripeReader::new(self, stripe, cache, tally));
-                    let page = (start - stripe.rows.start) as usize / PAGE_ROWS;
-                    let Some(found) = reader.may_match(page, lookup, keys.clone()) else {
-                        self.note_damage();
-                        return None;
-                    };
-                    (end, may_match) = (end.min(stripe.rows.start + ((page + 1) * PAGE_ROWS) as u32), found);
+/// The keys that begin with one of the prefixes, and go on with a part from `low` to `high`. Both ends are included.
+pub(super) struct KeyRanges {
+    pub index: usize,
+    pub prefixes: Arc<EncodedList>,
+    /// Both are empty if nothing is known of the next part.
+    low: Vec<u8>,
+    high: Vec<u8>,
+    /// How many parts a prefix has.
+    parts_count: usize,
+    /// Those of the values that the parts at these positions are compared with.
+    pub classes: Vec<(usize, Class)>,
+}
+
+/// The part after the prefixes is that of the bound.
+pub(super) struct Order {
+    pub values: KeyRanges,
+    pub has_nulls: bool,
+}
+
+/// A condition on one part. `None` stands for `IS NULL`.
+type Term<'a> = (&'a KeyPart, Option<&'a PredicateKind>);
+
+/// Conditions that all hold.
+#[derive(Default)]
+struct Conjunction<'a> {
+    terms: Vec<Term<'a>>,
+    unions: Vec<&'a [IndexCondition]>,
+}
+
+struct Planner<'a> {
+    keys: &'a [&'a IndexKey],
+    /// Indexes with this part select nothing, because it gives the order.
+    ordered: Option<&'a KeyPart>,
+    list_keys_max: usize,
+}
+
+impl Lookups {
+    /// For a scan of about so many rows. With a bound, the caller should ask for the rows in order.
+    pub fn new(
+        keys: &[&IndexKey],
+        predicates: &[ColumnPredicate],
+        bound: Option<&MovingBound>,
+        rows_count: usize,
+    ) -> Lookups {
+        let (mut own, mut all) = (Vec::new(), Conjunction::default());
+        for ColumnPredicate { column, kind } in predicates {
+            let is_indexed = |part: &KeyPart| keys.iter().any(|key| key.parts.contains(part));
+            match kind {
+                PredicateKind::Indexed(condition) => all.add(condition),
+                PredicateKind::Test(test) if is_indexed(&KeyPart::Labels(*column)) => {
+                    let kinds = test.labels().iter().map(labels::of_condition);
+                    own.extend(kinds.map(|kind| IndexCondition::Is(KeyPart::Labels(*column), kind)));
                 }
-                match left.last_mut() {
-                    _ if !may_match => {}
-                    Some(last) if last.end == start => last.end = end,
-                    _ => left.push(start..end),
+                _ if is_indexed(&KeyPart::Column(*column)) => {
+                    own.push(IndexCondition::Is(KeyPart::Column(*column), kind.clone()));
                 }
-                start = end;
+                _ => {}
             }
         }
-        Some(left)
+        own.iter().for_each(|condition| all.add(condition));
+        let mut planner = Planner { keys, ordered: None, list_keys_max: FEW_KEYS.max(rows_count / KEY_ROWS) };
+        let bound = bound.filter(|bound| bound.rows_count <= ORDERED_ROWS_MAX && !has_terms(&bound.part));
+        let order = bound.and_then(|bound| planner.order(&all.terms, &bound.part));
+        planner.ordered = bound.filter(|_| order.is_some()).map(|bound| &bound.part);
+        Lookups { selection: planner.selection(&all), order }
+    }
+
+    /// Whether no index is of use.
+    pub fn is_empty(&self) -> bool {
+        self.selection.is_none() && self.order.is_none()
     }
 }
 
-/// Its methods give `None` if the file cannot be read.
-struct StripeReader<'a> {
-    index: &'a PageIndex,
-    stripe: &'a Stripe,
-    cache: Option<&'a SegmentPages>,
-    tally: &'a ScanTally,
-    line_bytes: usize,
-    file: Option<Arc<dyn VfsFile>>,
-    whole: Option<ScalarBuffer<u8>>,
-    lines: HashMap<usize, Vec<u8>>,
+impl<'a> Conjunction<'a> {
+    fn add(&mut self, condition: &'a IndexCondition) {
+        match condition {
+            IndexCondition::Is(part, kind @ (PredicateKind::Range { .. } | PredicateKind::OneOf(_))) => {
+                self.terms.push((part, Some(kind)));
+            }
+            IndexCondition::IsNull(part) if !has_terms(part) => self.terms.push((part, None)),
+            IndexCondition::Is(..) | IndexCondition::IsNull(_) => {}
+            IndexCondition::All(all) => all.iter().for_each(|one| self.add(one)),
+            IndexCondition::Any(alternatives) => self.unions.push(alternatives),
+        }
+    }
 }
 
-impl<'a> StripeReader<'a> {
-    fn new(index: &'a PageIndex, stripe: &'a Stripe, cache: Option<&'a SegmentPages>, tally: &'a ScanTally) -> Self {
-        let whole = match cache.and_then(|cache| cache.get(stripe.offset as i64)) {
-            Some(CachedPage::Decoded(bytes)) => Some(bytes.as_primitive::<UInt8Type>().values().clone()),
-            _ => None,
-        };
-        let line_bytes = stripe.rows.len().div_ceil(PAGE_ROWS) * BLOCK_BYTES + CRC_BYTES;
-        StripeReader { index, stripe, cache, tally, line_bytes, file: None, whole, lines: HashMap::default() }
-    }
-
-    fn may_match(&mut self, page: usize, lookup: &Lookup, keys: Option<Range<usize>>) -> Option<bool> {
-        match lookup {
-            Lookup::Any(hashes) => {
-                let hashes = &hashes.0[keys.unwrap_or(0..hashes.0.len())];
-                Some(hashes.len() > PAGE_KEYS_MAX || self.has(page, hashes, true)?)
+impl Planner<'_> {
+    fn selection(&self, conjunction: &Conjunction<'_>) -> Option<Lookup> {
+        let mut all = Vec::new();
+        for (index, key) in self.keys.iter().enumerate() {
+            if self.ordered.is_some_and(|part| key.parts.contains(part)) {
+                continue;
             }
-            Lookup::All(lists) => {
-                lists.iter().try_fold(false, |found, hashes| Some(found || self.has(page, hashes, false)?))
+            // Conditions on terms may be met by different ones.
+            let together = if key.parts.iter().any(has_terms) { 1 } else { conjunction.terms.len().max(1) };
+            for terms in conjunction.terms.chunks(together) {
+                let ranges = self.ranges(index, terms, usize::MAX);
+                all.extend((ranges.parts_count > 0 || !ranges.low.is_empty()).then_some(Lookup::Keys(ranges)));
             }
         }
+        for alternatives in &conjunction.unions {
+            let each = alternatives.iter().map(|alternative| {
+                let mut conjunction = Conjunction::default();
+                conjunction.add(alternative);
+                self.selection(&conjunction)
+            });
+            all.extend(each.collect::<Option<Vec<_>>>().map(Lookup::Any));
+        }
+        if all.len() > 1 { Some(Lookup::All(all)) } else { all.pop() }
     }
 
-    /// Whether the page's filter has any of the hashes, if finding one is `decisive`, or else all of them.
-    fn has(&mut self, page: usize, hashes: &[u64], decisive: bool) -> Option<bool> {
-        for hash in hashes {
-            let line = self.line(block_of(*hash, self.stripe.lines_count))?;
-            if contains(&line.as_chunks().0[page], *hash) == decisive {
-                return Some(decisive);
-            }
-        }
-        Some(!decisive)
-    }
-
-    fn line(&mut self, number: usize) -> Option<&[u8]> {
-        let stripe = self.stripe;
-        if self.whole.is_none() && !self.lines.contains_key(&number) {
-            if stripe.lines_read.fetch_add(1, Ordering::Relaxed) * LINE_COST < stripe.lines_count {
-                let line = self.read(number..number + 1)?;
-                self.lines.insert(number, line);
-            } else {
-                self.read_whole()?;
-            }
-        }
-        Some(match &self.whole {
-            Some(whole) => &whole[number * self.line_bytes..][..self.line_bytes],
-            None => &self.lines[&number],
-        })
-    }
-
-    fn read_whole(&mut self) -> Option<()> {
-        self.stripe.lines_read.store(0, Ordering::Relaxed);
-        let whole = UInt8Array::from(self.read(0..self.stripe.lines_count)?);
-        self.whole = Some(whole.values().clone());
-        if let Some(cache) = self.cache {
-            cache.offer(self.stripe.offset as i64, CachedPage::Decoded(Arc::new(whole)));
-        }
-        Some(())
-    }
-
-    fn read(&mut self, lines: Range<usize>) -> Option<Vec<u8>> {
-        if self.file.is_none() {
-            self.file = self.index.vfs.open(self.index.path()).ok();
-        }
-        let offset_of = |line: usize| self.stripe.offset + (line * self.line_bytes) as u64;
-        let mut bytes = vec![0; lines.len() * self.line_bytes];
-        self.file.as_ref()?.read_at(offset_of(lines.start), &mut bytes).ok()?;
-        self.tally.bytes_read.add(bytes.len());
-        let is_sound = bytes.chunks(self.line_bytes).zip(lines).all(|(line, number)| {
-            let (blocks, crc) = line.split_at(line.len() - CRC_BYTES);
-            *crc == line_crc(offset_of(number), blocks)
+    /// By the index that has the most equalities before the part.
+    fn order(&self, terms: &[Term<'_>], part: &KeyPart) -> Option<Order> {
+        // The rows of a few values are better selected.
+        terms.iter().all(|(own, kind)| *own != part || points(*kind).is_none()).then_some(())?;
+        let each = self.keys.iter().enumerate().filter_map(|(index, key)| {
+            let position = parts_of(key).iter().position(|own| own == part)?;
+            let ranges = self.ranges(index, terms, position);
+            (ranges.parts_count == position && ranges.prefixes.0.len() <= ORDERED_PREFIXES_MAX).then_some(ranges)
         });
-        is_sound.then_some(bytes)
+        let mut values = each.max_by_key(|ranges| ranges.parts_count)?;
+        let has_nulls = values.low.is_empty();
+        if has_nulls {
+            (values.low, values.high) = (vec![BEFORE_VALUES], vec![AFTER_VALUES]);
+        }
+        Some(Order { values, has_nulls })
+    }
+
+    /// The prefixes have at most `parts_max` parts.
+    fn ranges(&self, index: usize, terms: &[Term<'_>], parts_max: usize) -> KeyRanges {
+        let (prefixes, (low, high, classes)) = (Arc::new(EncodedList(vec![Vec::new()])), Default::default());
+        let mut ranges = KeyRanges { index, prefixes, low, high, parts_count: 0, classes };
+        for (position, part) in parts_of(self.keys[index]).iter().enumerate() {
+            let own = terms.iter().filter(|(own, _)| *own == part).map(|(_, kind)| *kind).collect::<Vec<_>>();
+            let known = ranges.prefixes.0.len();
+            let fits = |count: usize| {
+                position < parts_max
+                    && (count <= 1 || known * count <= if known == 1 { self.list_keys_max } else { PREFIXES_MAX })
+            };
+            let lists = own.iter().filter_map(|kind| Some((points(*kind)?, *kind)));
+            match lists.min_by_key(|(count, _)| *count).filter(|(count, _)| fits(*count)) {
+                Some((_, kind)) => ranges.extend_prefixes(kind),
+                None => {
+                    own.into_iter().flatten().for_each(|kind| ranges.narrow(kind));
+                    break;
+                }
+            }
+        }
+        ranges
+    }
+}
+
+/// How many values a condition names, if it names them one by one.
+fn points(kind: Option<&PredicateKind>) -> Option<usize> {
+    match kind {
+        None => Some(1),
+        Some(PredicateKind::OneOf(keys)) => Some(keys.len()),
+        Some(PredicateKind::Range { min, max }) if min.is_some() && min == max => Some(1),
+        Some(_) => None,
+    }
+}
+
+impl KeyRanges {
+    fn bound(&mut self, value: ScalarRef<'_>) -> Vec<u8> {
+        self.classes.push((self.parts_count, Class::of(value)));
+        encoded(value)
+    }
+
+    /// By the values of a condition that has `points`.
+    fn extend_prefixes(&mut self, kind: Option<&PredicateKind>) {
+        let values = match kind {
+            Some(PredicateKind::OneOf(keys)) => {
+                self.classes.extend((!keys.is_empty()).then(|| (self.parts_count, Class::of(keys.get(0)))));
+                EncodedList::of(keys)
+            }
+            Some(PredicateKind::Range { min: Some(value), .. }) => {
+                Arc::new(EncodedList(vec![self.bound(value.borrowed())]))
+            }
+            _ => Arc::new(EncodedList(vec![vec![NULL]])),
+        };
+        if self.parts_count == 0 {
+            self.prefixes = values;
+        } else {
+            let mut all = Vec::new();
+            for prefix in &self.prefixes.0 {
+                all.extend(values.0.iter().map(|value| [prefix.as_slice(), value.as_slice()].concat()));
+            }
+            self.prefixes = Arc::new(EncodedList(all));
+        }
+        self.parts_count += 1;
+    }
+
+    /// By a condition on the part after the prefixes. A list is too long for those, so only its ends count.
+    fn narrow(&mut self, kind: &PredicateKind) {
+        // NaN may stand at either end of a list.
+        if matches!(kind, PredicateKind::OneOf(keys) if keys.is_empty() || Class::of(keys.get(0)) == Class::Float) {
+            return;
+        }
+        let PredicateKind::Range { min, max } = kind.without_list() else { return };
+        // Scans take such bounds for open ends, beyond which NaN lies.
+        let is_bound = |end: &Scalar| !matches!(end, Scalar::Float(value) if !value.is_finite());
+        let (min, max) = (min.filter(is_bound), max.filter(is_bound));
+        let low = min.map_or_else(|| vec![BEFORE_VALUES], |min| self.bound(min.borrowed()));
+        let high = max.map_or_else(|| vec![AFTER_VALUES], |max| self.bound(max.borrowed()));
+        if self.high.is_empty() || high < self.high {
+            self.high = high;
+        }
+        if low > self.low {
+            self.low = low;
+        }
+    }
+
+    /// The first key of a prefix's range, and a key just after its last.
+    pub(super) fn ends(&self, prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
+        ([prefix, self.low.as_slice()].concat(), [prefix, self.high.as_slice(), [AFTER_PARTS].as_slice()].concat())
     }
 }

@@ -8,6 +8,7 @@ pub use ahead::ReadAhead;
 
 use crate::blocks::{RemoteFile, Source};
 use crate::error::{Result, StorageError};
+use crate::index::Indexes;
 use crate::projection::Projection;
 use crate::{OpenSegment, SEQ, Segment, SegmentRecord, Selection, series};
 use proto::bucket::{Fetch, ObjectReader, Objects, unavailable};
@@ -75,8 +76,8 @@ impl OpenSegment {
         let keys = &self.record.sort[..self.record.sort.len().saturating_sub(1)];
         let searches = self.series.get().is_none() && predicates.clone().any(|it| keys.contains(&it.column));
         let directory = series::place(self.parquet()).filter(|_| wants_last || searches);
-        let has_index = |column| self.indexes.lock().iter().any(|index| index.key().column == column);
-        let listed = predicates.filter(|it| matches!(it.kind, PredicateKind::OneOf(_)) && !has_index(it.column));
+        let indexes = Indexes::of(self, &[], None);
+        let listed = predicates.filter(|it| matches!(it.kind, PredicateKind::OneOf(_)) && !indexes.begins_with(it.column));
         let leaves = self.leaves_of(listed.map(|predicate| predicate.column));
         let columns =
             self.parquet().row_groups().iter().flat_map(|group| leaves.iter().map(|leaf| group.column(*leaf)));

@@ -237,7 +237,7 @@ impl Core {
                 true => (Selection::at(candidates[&number].iter()), &[][..]),
                 false => (selected(&open, &predicates, &tally)?, &predicates[..]),
             };
-            // A key that Bloom filters were asked for costs about as much as a row.
+            // A key that an index was asked for costs about as much as a row.
             let asked = (tally.totals().rows_skipped_by_index - skipped_before).min(write.rows.len() as u64);
             let cost = rows.rows_count() as u64 + asked;
             // What is removed stays removed.

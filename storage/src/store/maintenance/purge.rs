@@ -172,7 +172,7 @@ impl Core {
 
     fn sweep_traces(&self) -> Result<()> {
         self.remove_garbage();
-        self.index_due()?;
+        self.purge_indexes()?;
         let mut durable = self.durable.lock();
         // Earlier edits have the smallest and the largest values of former segments.
         durable.checkpoint().inspect_err(|error| self.poison(error.to_string()))?;

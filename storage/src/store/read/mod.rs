@@ -5,5 +5,6 @@ pub(super) mod best_first;
 mod ctids;
 mod last_points;
 mod listed_series;
-pub(super) mod scan;
+pub(super) mod ordered;
+mod scan;
 pub(super) mod visible;

@@ -2,7 +2,7 @@
 
 use super::visible::Visible;
 use crate::delta::series_index::{IndexScan, Listed, Selector};
-use crate::delta::{DeltaScan, DeltaView, ScanRequest};
+use crate::delta::{BlockLookups, DeltaScan, DeltaView, ScanRequest};
 use crate::error::{Result, StorageError};
 use crate::store::Store;
 use crate::store::private_segment::PrivateSegment;
@@ -12,7 +12,9 @@ use proto::bucket::Fetch;
 use proto::{ColumnPredicate, CommitSeq, MovingBound, ReplicaId, ScanTally, SharedScan, SubTxn};
 use segment::address::{Part, PartView};
 use segment::projection::Projection;
-use segment::{OpenSegment, PAGE_ROWS, ReadAhead, SegmentScan, Selection, last_rows, selected};
+use segment::{
+    OpenSegment, OrderedRows, PAGE_ROWS, ReadAhead, SegmentScan, Selection, last_rows, selected, selected_in_order,
+};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,6 +44,8 @@ pub struct ChunkScan {
     /// Last rows of series that are still to be returned.
     last: Option<RecordBatch>,
     pub(super) delta: Option<DeltaScan>,
+    /// What indexes can do for its blocks.
+    pub(super) lookups: Option<Box<BlockLookups>>,
     /// `Chunk::address_scans`, if it gives addresses.
     pin: Option<Arc<AtomicU64>>,
     rows_returned: usize,
@@ -61,10 +65,24 @@ pub(in crate::store) struct SegmentPart {
 impl SegmentPart {
     /// Which rows may match.
     pub(super) fn select(&self, predicates: &[ColumnPredicate], tally: &Arc<ScanTally>) -> Result<Selection> {
-        let mut selection = selected(&self.segment, predicates, tally)?;
+        Ok(self.shown(selected(&self.segment, predicates, tally)?, tally))
+    }
+
+    /// The same, and the rows of an index in the order of the bound, if one serves it.
+    pub(super) fn select_in_order(
+        &self,
+        predicates: &[ColumnPredicate],
+        bound: &MovingBound,
+        tally: &Arc<ScanTally>,
+    ) -> Result<(Selection, Option<OrderedRows>)> {
+        let (selection, ordered) = selected_in_order(&self.segment, predicates, bound, tally)?;
+        Ok((self.shown(selection, tally), ordered))
+    }
+
+    fn shown(&self, mut selection: Selection, tally: &ScanTally) -> Selection {
         selection.skip_hidden(&self.segment, &self.view);
         tally.segment(self.view.chunk, self.segment.record.number, !selection.rows.is_empty());
-        Ok(selection)
+        selection
     }
 
     /// Leaves out the row groups whose metadata serves the reader. `false`: none is left.
@@ -95,7 +113,7 @@ impl Store {
         assert!(request.batch_rows > 0, "a batch has rows");
         let core = &self.core;
         core.check()?;
-        let (mut parts, segments, selector, named, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+        let (mut parts, segments, selector, named, Visible { private, delta, mut hidden, key, sorted, pin, .. }) = loop {
             let mut visible = self.visible(&request)?;
             let named = core.named_rows(&request, &visible)?;
             let is_named = |number| named.as_ref().is_none_or(|rows| rows.contains_key(&Part::segment(number)));
@@ -155,6 +173,14 @@ impl Store {
         if request.reads_ctids() {
             projection.ctids = core.ctids_of(&request, &parts, &views)?;
         }
+        let has_conditions = !request.predicates.is_empty() || request.bound.is_some();
+        let indexers = (has_conditions && !views.is_empty() && key.is_none() && selector.is_none())
+            .then(|| core.indexing.indexers_of(request.chunk));
+        let queue = &core.indexing.queue;
+        let lookups = indexers.flatten().and_then(|all| BlockLookups::new(&all, sorted, &request, &views, queue));
+        if let Some(lookups) = &lookups {
+            lookups.narrow(&mut views, &request);
+        }
         let (own, mut listed) = (hidden.own.as_deref(), Listed::default());
         let delta = DeltaScan::new(views, &request, &projection, key, own, selector.as_ref(), &mut listed)?;
         let reads_bucket = parts.iter().any(|part| part.segment.is_in_bucket());
@@ -168,6 +194,7 @@ impl Store {
             reads_bucket,
             indexed,
             delta,
+            lookups: lookups.map(Box::new),
             ..ChunkScan::new(request, projection, pin)
         })
     }
@@ -192,6 +219,7 @@ impl ChunkScan {
             last: None,
             indexed: None,
             delta: None,
+            lookups: None,
             pin,
             rows_returned: 0,
         }
@@ -264,6 +292,7 @@ impl ChunkScan {
             last: None,
             indexed: None,
             delta: None,
+            lookups: None,
             pin: self.pin.clone(),
             rows_returned: 0,
         }
@@ -324,8 +353,9 @@ impl ChunkScan {
                 }
             }
             let selection = part.selection.take().map_or_else(|| part.select(&self.predicates, &self.tally), Ok);
-            let scan = selection.and_then(|rows| {
-                let SegmentPart { segment, view, .. } = part;
+            let scan = selection.and_then(|mut rows| {
+                let SegmentPart { segment, mut view, .. } = part;
+                rows.bridge_gaps(&mut view);
                 let (predicates, tally) = (&self.predicates, Arc::clone(&self.tally));
                 let scan =
                     SegmentScan::of(segment, view, projection, predicates, rows, self.snapshot, batch_rows, tally)?;

@@ -103,6 +103,8 @@ pub(in crate::store) struct Visible {
     pub(in crate::store) hidden: Hidden,
     pub(in crate::store) key: Option<KeyLookup>,
     pub(in crate::store) time: Option<ColumnId>,
+    /// The first sort column.
+    pub(in crate::store) sorted: Option<ColumnId>,
     pub(in crate::store) pin: Option<Arc<AtomicU64>>,
     pub(in crate::store) sealed_before: Lsn,
 }
@@ -204,7 +206,8 @@ impl Store {
         let pin = chunk.filter(|_| gives_addresses).map(|chunk| Arc::clone(&chunk.address_scans));
         let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
         let (time, sealed_before) = (layout.and_then(|it| it.time), chunk.map_or(Lsn(0), |chunk| chunk.sealed_before));
-        Ok(Visible { segments, private, delta, hidden, key, time, pin, sealed_before })
+        let sorted = layout.and_then(|layout| layout.sort.first().copied());
+        Ok(Visible { segments, private, delta, hidden, key, time, sorted, pin, sealed_before })
     }
 }
 
