@@ -67,7 +67,10 @@ pub use crate::encodings::PAGE_ROWS;
 pub use address::Place;
 pub use columns::{comparable, storable};
 pub use dump::dump_segment;
-pub use index::{Indexer, Lookups, OrderedRows, SortedIndex, ValueFilter, build_index, check_index, index_file_name, index_in_memory, needs_index, segment_of_index};
+pub use index::{
+    Indexer, Lookups, OrderedRows, SortedIndex, ValueFilter, build_index, check_index, index_file_name,
+    index_in_memory, needs_index, segment_of_index,
+};
 pub use matching::{by_code, matches, matches_rows};
 pub use metadata::{last_rows, tells_last};
 pub use nearest::{NearestRows, Split};

@@ -5,13 +5,13 @@
 
 use super::budget::{Budget, Charge};
 use super::column::Positions;
-use super::rows::DeltaRows;
+use super::rows::{DeltaRows, IndexSlot};
 use super::view::DeltaView;
 use crate::delta::{Intakes, ScanRequest, threshold};
 use arrow::datatypes::DataType;
 use crossbeam::channel::Sender;
 use parking_lot::Mutex;
-use proto::{ColumnId, IndexKey, KeyPart, MovingBound, ScanTally, SortKey};
+use proto::{ColumnId, KeyPart, MovingBound, ScanTally, SortKey};
 use segment::{Indexer, Lookups, OrderedRows, SortedIndex, index_in_memory};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -21,16 +21,6 @@ const PLAIN_ROWS_MIN: usize = threshold(1024, 4);
 const COMPUTED_ROWS_MIN: usize = threshold(32, 4);
 /// No index is added while more than one part in so many of the budget is used.
 const BUDGET_PART: usize = 2;
-
-/// Those of one block.
-#[derive(Default)]
-pub(super) struct BlockIndexes(Mutex<Vec<Slot>>);
-
-struct Slot {
-    key: IndexKey,
-    /// `None` while it is in the queue, and if there was no room.
-    index: Option<(Arc<SortedIndex>, Charge)>,
-}
 
 /// The indexes that scans have missed.
 pub struct IndexQueue {
@@ -63,7 +53,7 @@ impl DeltaRows {
         let Ok(index) = index_in_memory(indexer, self.len() as u32, &column) else { return };
         let mut charge = Charge::new(budget);
         charge.resize(index.bytes() as usize);
-        if let Some(slot) = self.indexes.0.lock().iter_mut().find(|slot| slot.key == indexer.key) {
+        if let Some(slot) = self.indexes.lock().iter_mut().find(|slot| slot.key == indexer.key) {
             slot.index = Some((Arc::new(index), charge));
         }
     }
@@ -123,11 +113,11 @@ impl BlockLookups {
         let indexer = &self.indexers[at];
         let rows_min = if indexer.is_plain() { PLAIN_ROWS_MIN } else { COMPUTED_ROWS_MIN };
         (rows.len() >= rows_min).then_some(())?;
-        let mut slots = rows.indexes.0.lock();
+        let mut slots = rows.indexes.lock();
         if let Some(slot) = slots.iter().find(|slot| slot.key == indexer.key) {
             return slot.index.as_ref().map(|(index, _)| Arc::clone(index));
         }
-        slots.push(Slot { key: indexer.key.clone(), index: None });
+        slots.push(IndexSlot { key: indexer.key.clone(), index: None });
         self.queue.missed.lock().push((Arc::downgrade(rows), Arc::clone(indexer)));
         self.queue.wake.try_send(()).ok();
         None

@@ -1,8 +1,8 @@
 //! Rows of one write, or of several: immutable columns in memory of their own. Unsorted; sealing sorts them.
 
+use super::budget::Charge;
 use super::column::{Column, Form, Positions, compact};
 use super::dictionary::SharedEntries;
-use super::indexes::BlockIndexes;
 use super::intake::Intakes;
 use super::verdict::{Verdict, verdict};
 use super::watermarks::{Arrival, Stamp};
@@ -13,11 +13,11 @@ use arrow::datatypes::{DataType, Int64Type, Schema, SchemaRef, TimestampMicrosec
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkWrite, ColumnId, ColumnPredicate, in_place};
+use proto::{ChunkWrite, ColumnId, ColumnPredicate, IndexKey, in_place};
 use roaring::RoaringBitmap;
 use segment::address::is_address;
 use segment::keys::{KeyHashes, KeyRows};
-use segment::{SEQ, comparable, storable};
+use segment::{SEQ, SortedIndex, comparable, storable};
 use std::sync::Arc;
 use wal::error::{Result, StorageError};
 
@@ -55,7 +55,14 @@ pub struct DeltaRows {
     keys_count: usize,
     /// Made when a key is first asked for.
     keys: Mutex<Vec<(Vec<ColumnId>, KeyHashes)>>,
-    pub(super) indexes: BlockIndexes,
+    pub(super) indexes: Mutex<Vec<IndexSlot>>,
+}
+
+/// An index that a scan has wanted of the rows.
+pub(super) struct IndexSlot {
+    pub key: IndexKey,
+    /// `None` until it has been built, and if there was no room.
+    pub index: Option<(Arc<SortedIndex>, Charge)>,
 }
 
 impl DeltaRows {
@@ -119,7 +126,7 @@ impl DeltaRows {
             keys_count: layout.keys.len() - usize::from(arrival.as_ref().is_some_and(|arrival| arrival.late.is_none())),
             arrival,
             keys: Mutex::default(),
-            indexes: BlockIndexes::default(),
+            indexes: Mutex::default(),
         };
         Ok(rows.with_overhead())
     }
@@ -232,7 +239,7 @@ impl DeltaRows {
             arrival: None,
             stamp: self.stamp.clone(),
             keys: Mutex::default(),
-            indexes: BlockIndexes::default(),
+            indexes: Mutex::default(),
             ..*self
         }
     }

@@ -27,6 +27,7 @@ mod consumer;
 mod executor;
 mod faults;
 mod history;
+mod indexes;
 mod loads;
 mod model;
 mod network;

@@ -215,7 +215,11 @@ pub fn scan(
 ) -> Result<Vec<RecordBatch>, StorageError> {
     let ids = [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW, ColumnId(1), ColumnId(2), ColumnId(3), ORIGIN];
     let request = ScanRequest { txn, ..ScanRequest::new(chunk, snapshot, ids.map(column).into(), 256) };
-    store.scan(request)?.collect()
+    let batches = store.scan(request.clone())?.collect::<Result<Vec<_>, StorageError>>()?;
+    if snapshot.0.is_multiple_of(4) {
+        crate::indexes::check(store, request, &batches);
+    }
+    Ok(batches)
 }
 
 /// The commit, the sign and the first four columns of each change. They must lead from the one snapshot to the other.

@@ -24,7 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 pub fn needs_index(record: &SegmentRecord, key: &IndexKey) -> bool {
     match key.parts.first() {
         Some(KeyPart::Labels(_)) => has_many_short_series(record),
-        _ => !repeats_order(record, key) || (has_filter(key) && !is_dense(record)),
+        _ => !repeats_order(record, key) || is_probed(key),
     }
 }
 
@@ -34,7 +34,7 @@ fn repeats_order(record: &SegmentRecord, key: &IndexKey) -> bool {
         && key.parts.iter().zip(&record.sort).all(|(part, column)| *part == KeyPart::Column(*column))
 }
 
-fn has_filter(key: &IndexKey) -> bool {
+fn is_probed(key: &IndexKey) -> bool {
     key.is_probed && matches!(key.parts[..], [KeyPart::Column(_)])
 }
 
@@ -87,7 +87,10 @@ fn write_segment(
     let (record, ids) = (&segment.record, indexer.columns());
     let mut classes = vec![None; parts_of(&indexer.key).len()];
     let columns = ids.iter().map(|id| Some(ScanColumn { id: *id, field: segment.field(*id)?, missing: None }));
+    let has_tree = !repeats_order(record, &indexer.key);
+    let contents = Contents { has_tree, has_filter: is_probed(&indexer.key) && (has_tree || !is_dense(record)) };
     match columns.collect::<Option<Vec<_>>>() {
+        _ if !contents.has_tree && !contents.has_filter => {}
         // Its rows read as the default of the column that it lacks, which the store does not know.
         None => sorter.push(&[], 0..record.rows as u32)?,
         Some(columns) => {
@@ -104,7 +107,6 @@ fn write_segment(
             assert_eq!(u64::from(end), record.rows, "a scan without predicates returns all rows");
         }
     }
-    let contents = Contents { has_tree: !repeats_order(record, &indexer.key), has_filter: has_filter(&indexer.key) };
     contents.write(sorter, classes, record.rows as u32, frames, check)
 }
 

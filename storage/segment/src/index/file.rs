@@ -30,7 +30,7 @@ pub(super) struct Footer {
     pub rows_count: u32,
     /// Of each part. `None` if it has no value that could be of another class than a bound.
     pub classes: Vec<Option<Class>>,
-    /// Otherwise the segment is sorted by the key, and the file has only a filter.
+    /// Otherwise the segment is sorted by the key, and the file has at most a filter.
     pub has_tree: bool,
     /// `None` if no row has a key.
     pub root: Option<Place>,
@@ -88,7 +88,8 @@ pub fn segment_of_index(path: &Path) -> Option<(ReplicaId, u64)> {
 
 fn identity(record: &SegmentRecord, indexer: &Indexer) -> u64 {
     let key = &indexer.key;
-    let all = serde_json::to_vec(&(VERSION, record.tail_crc, record.bytes, &key.parts, key.is_probed, &indexer.versions));
+    let all =
+        serde_json::to_vec(&(VERSION, record.tail_crc, record.bytes, &key.parts, key.is_probed, &indexer.versions));
     xxh3_64(&all.expect("numbers and strings always encode"))
 }
 

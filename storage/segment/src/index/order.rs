@@ -130,8 +130,11 @@ impl Cursor {
     fn fill(&mut self, reader: &mut Reader<'_>, bound: &MovingBound) -> Option<()> {
         let (Range { start, end }, descending) = (self.ordinals.clone(), bound.order.descending);
         let count = self.buffer_rows.min(end - start);
-        let (next, rest) =
-            if descending { (end - count..end, start..end - count) } else { (start..start + count, start + count..end) };
+        let (next, rest) = if descending {
+            (end - count..end, start..end - count)
+        } else {
+            (start..start + count, start + count..end)
+        };
         (self.ordinals, self.buffer_rows) = (rest, BUFFER_ROWS_MAX.min(2 * self.buffer_rows));
         let mut key = Vec::new();
         reader.visit(next, |leaf, entry, rows| {

@@ -184,7 +184,9 @@ impl SortedIndex {
     pub(crate) fn preload(&self, cache: &SegmentPages, tally: &ScanTally) {
         self.share_cache(cache);
         let mut reader = Reader::new(self, tally);
-        for page in self.footer.filter.iter().flat_map(|filter| (0..filter.pages_count()).map(move |at| filter.page(at))) {
+        for page in
+            self.footer.filter.iter().flat_map(|filter| (0..filter.pages_count()).map(move |at| filter.page(at)))
+        {
             if !cache.has_spare_room() || reader.frame(page).is_none() {
                 return;
             }

@@ -127,7 +127,13 @@ impl Search<'_> {
     }
 
     /// In the order of their keys. The ordinals stand for `count` rows.
-    fn runs(&self, index: &SortedIndex, ordinals: &[Range<u64>], count: u64, runs_max: usize) -> Option<Vec<Range<u32>>> {
+    fn runs(
+        &self,
+        index: &SortedIndex,
+        ordinals: &[Range<u64>],
+        count: u64,
+        runs_max: usize,
+    ) -> Option<Vec<Range<u32>>> {
         // It must exclude a quarter of the rows.
         (4 * count <= 3 * u64::from(index.footer.rows_count)).then_some(())?;
         let run_rows = if is_plain(index.key()) { PLAIN_RUN_ROWS } else { COMPUTED_RUN_ROWS };

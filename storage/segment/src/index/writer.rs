@@ -28,7 +28,14 @@ pub(super) struct LeafWriter<'a> {
 
 impl<'a> LeafWriter<'a> {
     pub(super) fn new(frames: &'a mut Frames) -> LeafWriter<'a> {
-        LeafWriter { frames, node: NodeBuilder::new(), leaves: Vec::new(), key: Vec::new(), rows: 0..0, has_entry: false }
+        LeafWriter {
+            frames,
+            node: NodeBuilder::new(),
+            leaves: Vec::new(),
+            key: Vec::new(),
+            rows: 0..0,
+            has_entry: false,
+        }
     }
 
     /// The keys ascend, and so do the starts of a key's rows. These may overlap.

@@ -77,7 +77,8 @@ impl OpenSegment {
         let searches = self.series.get().is_none() && predicates.clone().any(|it| keys.contains(&it.column));
         let directory = series::place(self.parquet()).filter(|_| wants_last || searches);
         let indexes = Indexes::of(self, &[], None);
-        let listed = predicates.filter(|it| matches!(it.kind, PredicateKind::OneOf(_)) && !indexes.begins_with(it.column));
+        let listed =
+            predicates.filter(|it| matches!(it.kind, PredicateKind::OneOf(_)) && !indexes.begins_with(it.column));
         let leaves = self.leaves_of(listed.map(|predicate| predicate.column));
         let columns =
             self.parquet().row_groups().iter().flat_map(|group| leaves.iter().map(|leaf| group.column(*leaf)));

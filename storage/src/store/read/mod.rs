@@ -5,6 +5,6 @@ pub(super) mod best_first;
 mod ctids;
 mod last_points;
 mod listed_series;
-pub(super) mod ordered;
-mod scan;
+mod ordered;
+pub(super) mod scan;
 pub(super) mod visible;

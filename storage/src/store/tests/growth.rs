@@ -2,7 +2,7 @@
 
 use super::merging::{remove, seal_many};
 use super::*;
-use proto::{IndexKey, IndexList, IndexTerms};
+use proto::{IndexKey, IndexList, KeyPart};
 use std::ops::Range;
 
 fn store_with(vfs: &SimVfs, options: StoreOptions) -> (Store, Arc<ManualClock>) {
@@ -23,7 +23,7 @@ fn first_removed(store: &Store, chunk: u32) -> ChunkWrite {
 }
 
 fn indexed(chunks: Range<u32>, is_partial: bool) -> IndexList {
-    let keys = vec![IndexKey { column: NUMBER, terms: IndexTerms::Value }];
+    let keys = vec![IndexKey { parts: vec![KeyPart::Column(NUMBER)], is_probed: false }];
     IndexList { version: (1, 1), tables: vec![(keys, chunks.map(ReplicaId).collect())], orders: Vec::new(), is_partial }
 }
 
@@ -34,7 +34,7 @@ fn visits_beside(count: u32) -> Vec<(&'static str, usize)> {
     commit(&store, 100, others.clone().map(one_row));
     commit(&store, 101, others.clone().step_by(2).map(|chunk| first_removed(&store, chunk)));
     others.clone().step_by(5).for_each(|chunk| assert!(store.seal(ReplicaId(chunk)).unwrap()));
-    store.set_indexes(indexed(others, false));
+    store.set_indexes(indexed(others, false), &|_| None);
     let second = || {
         clock.set_elapsed_secs(clock.elapsed().as_secs() + 1);
         store.advance_horizon(CommitSeq(1), CommitSeq(101)).unwrap();
@@ -51,7 +51,7 @@ fn visits_beside(count: u32) -> Vec<(&'static str, usize)> {
     count("rest", &|| assert_eq!(second(), 0));
     count("commits and seals", &|| seal_many(&store, 1..=4));
     count("compaction", &|| assert_eq!(store.merge_due().unwrap(), 1));
-    store.set_indexes(indexed(1..2, true));
+    store.set_indexes(indexed(1..2, true), &|_| None);
     count("index", &|| assert_eq!(store.index_due().unwrap(), 1));
     count("sizes", &|| assert_eq!(store.index_sizes(vec![one]).len(), store.chunk_stats(&[one]).unwrap().len()));
     count("export", &|| assert!(store.export(one, CommitSeq::ZERO, CommitSeq(4)).unwrap().all(|it| it.is_ok())));

@@ -13,7 +13,7 @@ fn by_number() -> ChunkLayout {
 
 /// As the leader does.
 pub(super) fn name_order(store: &Store, sort: &[ColumnId]) {
-    store.set_indexes(IndexList { orders: vec![(sort.to_vec(), vec![CHUNK])], ..IndexList::default() });
+    store.set_indexes(IndexList { orders: vec![(sort.to_vec(), vec![CHUNK])], ..IndexList::default() }, &|_| None);
 }
 
 fn at_each_snapshot(store: &Store, last: u64) -> Vec<Vec<Row>> {

@@ -1,18 +1,21 @@
 //! Best-first scans against the twin.
 
+use super::super::indexes::{REVERSED, reversed};
 use super::super::*;
 use arrow::compute::SortOptions;
-use proto::{MovingBound, SortKey};
+use proto::{KeyPart, MovingBound, SortKey};
 
 /// With one of the twin's `rows` as the bound, all rows up to it come, and none is better than the scan has announced.
 pub(super) fn check(store: &Store, request: ScanRequest, rows: &[Row]) {
     let choice = request.snapshot.0 as usize + rows.len();
     let order = SortOptions { descending: choice & 1 == 0, nulls_first: choice & 2 == 0 };
-    let bound = MovingBound::new([TIME, HOST, VALUE][choice % 3], order, true);
+    let part = [TIME, HOST, VALUE, VALUE].get(choice % 5).map(|column| KeyPart::Column(*column));
+    let bound = MovingBound::of_part(part.unwrap_or_else(|| KeyPart::Value(REVERSED.into())), order, true);
     let rank = |row: &Row| {
         let key = match bound.column {
             TIME => Some(SortKey::integer(row.time)),
             HOST => row.host.clone().map(|host| SortKey::Bytes(host.into())),
+            ColumnId::ROW => row.host.as_deref().map(|host| SortKey::Bytes(reversed(host).into())),
             _ => row.value.map(|bits| SortKey::float(f64::from_bits(bits))),
         };
         let nulls_count = usize::from(key.is_none());

@@ -1,10 +1,12 @@
 //! What the store's jobs have learned from their agendas, against a walk of all chunks.
 
+use super::super::indexes::{BYTES, REVERSED, makers};
 use super::*;
 use crate::manifest::deletes::emptied_by;
 use crate::manifest::directory::index_files;
-use proto::{IndexKey, IndexList, IndexTerms};
+use proto::{IndexKey, IndexList, KeyPart};
 use segment::address::Part;
+use segment::needs_index;
 use std::collections::BTreeSet;
 
 impl Life {
@@ -64,35 +66,48 @@ impl Life {
         }
     }
 
-    /// Sends a list of indexes, after which the disk must have exactly their files. It also names an order for later merges.
+    /// Sends a list of indexes, after which the disk must have exactly their files. One of them is damaged for a while.
+    /// The list also names an order for later merges.
     pub(super) fn index(&mut self) {
-        let all = [(NUMBER, IndexTerms::Value), (HOST, IndexTerms::Value), (HOST, IndexTerms::Trigrams)];
-        let columns = all.into_iter().filter(|_| self.dice.below(2) == 0);
-        let keys = columns.map(|(column, terms)| IndexKey { column, terms }).collect::<Vec<_>>();
+        let mut all = [&[NUMBER][..], &[TIME], &[VALUE], &[HOST], &[HOST, VALUE]]
+            .map(|columns| columns.iter().copied().map(KeyPart::Column).collect::<Vec<_>>())
+            .to_vec();
+        all.extend([vec![KeyPart::Value(REVERSED.into())], vec![KeyPart::Terms(BYTES.into())]]);
+        let is_probed = self.dice.below(2) == 0;
+        all.retain(|_| self.dice.below(2) == 0);
+        let keys = all.into_iter().map(|parts| IndexKey { parts, is_probed }).collect::<Vec<_>>();
         let chunks = (0..CHUNKS as u32).filter(|_| self.dice.below(2) == 0).map(ReplicaId).collect::<Vec<_>>();
         let is_partial = self.twin.indexes.is_some() && self.dice.below(3) > 0;
         let mut wanted = self.twin.indexes.take().filter(|_| is_partial).unwrap_or_default();
         wanted.extend(chunks.iter().map(|id| (*id, keys.clone())));
+        self.twin.indexes = Some(wanted.clone());
         let orders = vec![(self.any_layout().sort, vec![ReplicaId(self.any_chunk())])];
-        self.store().set_indexes(IndexList {
-            version: (1, self.seq),
-            tables: vec![(keys, chunks)],
-            orders,
-            is_partial,
-        });
-        while self.store().index_due().unwrap() > 0 {
-            self.counts.add("index build");
+        let list = IndexList { version: (1, self.seq), tables: vec![(keys, chunks)], orders, is_partial };
+        self.store().set_indexes(list, &makers);
+        self.build_indexes();
+        if let Some(path) = self.dice.choose(index_files(&self.vfs, Path::new(DIR)).unwrap()) {
+            let bit = self.dice.below(8 * self.vfs.contents(&path).unwrap().len() as u64);
+            self.vfs.flip_bit(&path, bit);
+            (0..CHUNKS as u32).for_each(|chunk| self.check(chunk));
+            self.vfs.flip_bit(&path, bit);
+            self.build_indexes();
         }
         let mut needed = BTreeSet::new();
         for (id, chunk) in self.store().core.state.lock().chunks.walk() {
             for segment in chunk.segments.iter() {
                 let indexes = segment.indexes.lock();
                 let keys = indexes.iter().map(|index| index.key()).collect::<BTreeSet<_>>();
-                assert_eq!(keys, wanted.get(&id).into_iter().flatten().collect());
+                let own = wanted.get(&id).into_iter().flatten().filter(|key| needs_index(&segment.record, key));
+                assert_eq!(keys, own.collect());
                 needed.extend(indexes.iter().map(|index| index.path().to_owned()));
             }
         }
         assert_eq!(BTreeSet::from_iter(index_files(&self.vfs, Path::new(DIR)).unwrap()), needed);
-        self.twin.indexes = Some(wanted);
+    }
+
+    fn build_indexes(&mut self) {
+        while self.store().index_due().unwrap() > 0 {
+            self.counts.add("index build");
+        }
     }
 }
