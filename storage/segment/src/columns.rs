@@ -29,9 +29,10 @@ use kernels::Kernels;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterPropertiesBuilder};
 use parquet::schema::types::ColumnPath;
-use proto::ColumnId;
 use proto::data_node::FIELD_ID;
-use std::sync::Arc;
+use proto::{ColumnId, SortKey};
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
 
 const STORED: &str = "seriatim.stored";
 const DIGITS: &str = "digits";
@@ -59,6 +60,44 @@ pub(super) struct StoredColumn {
     /// `None` for `__seq`.
     pub(super) id: Option<ColumnId>,
     pub(super) stored: Stored,
+    /// Found by its first reader. `None` if the parquet crate has to read the column.
+    pub(super) layout: OnceLock<Option<Layout>>,
+    /// Its row groups and its pages, each for both directions, as the first best-first scan has found them.
+    pub(super) parts: [[OnceLock<Option<Vec<PartBound>>>; 2]; 2],
+}
+
+/// What a reader of a column's pages must know of the file.
+#[derive(Clone, Copy)]
+pub(super) struct Layout {
+    /// The column's position among Parquet's leaves.
+    pub(super) leaf: usize,
+    pub(super) form: Form,
+    pub(super) nullable: bool,
+    pub(super) may_have_nulls: bool,
+}
+
+/// How the values of a column lie in its pages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Packed {
+        narrow: bool,
+    },
+    /// Floating-point numbers; in older files all their first bytes, all second ones, …
+    Floats {
+        bytes: usize,
+    },
+    Booleans,
+    Text,
+    /// Byte strings, such as vectors and shapes.
+    Bytes,
+}
+
+/// What statistics say of a column in a row group or a page.
+pub(super) struct PartBound {
+    pub(super) rows: Range<u32>,
+    /// No value comes before it, in the direction of the scan.
+    pub(super) first: Option<SortKey>,
+    pub(super) nulls_count: Option<usize>,
 }
 
 impl StoredColumn {
@@ -82,7 +121,7 @@ impl StoredColumn {
             },
         };
         let unknown = || format!("column \"{}\" is stored in a way this build does not know", field.name());
-        Ok(StoredColumn { id, stored: stored.ok_or_else(unknown)? })
+        Ok(StoredColumn { id, stored: stored.ok_or_else(unknown)?, layout: OnceLock::new(), parts: Default::default() })
     }
 }
 

@@ -13,6 +13,7 @@ use crate::Segment;
 use crate::encodings::page::Kind;
 use crate::pages::CompactPage;
 use arrow::array::ArrayRef;
+use arrow::buffer::NullBuffer;
 use parking_lot::{Mutex, MutexGuard};
 use proto::budget::Borrower;
 use std::any::{Any, TypeId};
@@ -47,6 +48,8 @@ pub(crate) enum CachedPage {
     Encoded(Kind, Arc<Vec<u8>>),
     Compact(Arc<CompactPage>),
     Decoded(ArrayRef),
+    /// Mostly NULLs: the values without gaps, and the rows that have one.
+    Sparse(ArrayRef, NullBuffer),
 }
 
 /// The number of an open segment, and the offset of a page in its file.
@@ -221,6 +224,7 @@ impl SegmentPages {
                 CachedPage::ReadOnce(_, bytes) | CachedPage::Encoded(_, bytes) => bytes.capacity(),
                 CachedPage::Compact(page) => page.bytes(),
                 CachedPage::Decoded(values) => values.get_buffer_memory_size(),
+                CachedPage::Sparse(values, nulls) => values.get_buffer_memory_size() + nulls.buffer().capacity(),
             };
         let (key, mut state) = ((self.segment, offset), self.cache.lock_for_offer(bytes));
         let has_room = state.bytes + bytes <= state.bytes_max;

@@ -4,6 +4,7 @@
 
 mod compact;
 mod decode;
+mod layout;
 mod picked;
 mod preload;
 mod range_check;
@@ -15,35 +16,20 @@ pub(super) use range_check::RangeCheck;
 
 use super::blocks::BlockReader;
 use super::check::Check;
-use super::columns::Stored;
+use super::columns::{Form, Layout, Stored};
 use super::page_cache::CachedPage;
-use super::texts::{Page, joined, plain_texts};
+use super::texts::{Page, Texts, joined};
 use super::{OpenSegment, ROW_GROUP_ROWS};
 use crate::encodings::packed::SLACK_BYTES;
 use crate::encodings::page::{self, Kind};
 use crate::encodings::{PAGE_ROWS, SHORT_PAGE_ROWS};
 use crate::error::{Result, StorageError};
 use arrow::array::{Array, ArrayRef, BooleanArray, BooleanBufferBuilder};
-use arrow::datatypes::{DataType, TimeUnit};
-use parquet::basic::{Encoding, Type};
+use parquet::basic::Encoding;
 use parquet::file::page_index::offset_index::PageLocation;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-
-/// How the values of a column lie in its pages.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
-    Packed {
-        narrow: bool,
-    },
-    /// Floating-point numbers; in older files all their first bytes, all second ones, …
-    Floats {
-        bytes: usize,
-    },
-    Booleans,
-    Text,
-}
 
 pub(super) struct ColumnPages {
     segment: Arc<OpenSegment>,
@@ -52,6 +38,7 @@ pub(super) struct ColumnPages {
     leaf: usize,
     form: Form,
     nullable: bool,
+    may_have_nulls: bool,
     /// The reader wants codes for texts.
     coded: bool,
     group: Option<Group>,
@@ -68,6 +55,8 @@ enum Loaded {
     Decoded(Page),
     /// Only the wanted rows are decoded.
     Compact(Arc<CompactPage>),
+    /// The same for positions in this dictionary.
+    Codes(Arc<CompactPage>, ArrayRef),
 }
 
 /// Where a page is.
@@ -95,7 +84,7 @@ struct Group {
 
 /// Pages kept: a batch of a page's length touches two when it begins within one.
 const PAGES_KEPT: usize = 2;
-/// Bit-packed values are cached compact or decoded if that takes at most so many times the memory.
+/// A page is cached compact or decoded if that takes at most so many times the memory, or a byte for each row.
 const DECODED_FACTOR_MAX: usize = 4;
 
 type Decoded<T> = std::result::Result<T, String>;
@@ -108,37 +97,18 @@ impl ColumnPages {
         root: usize,
         coded: bool,
     ) -> Option<ColumnPages> {
-        let schema = segment.metadata.parquet_schema();
-        // The leaves are in the order of their roots, and each root has at least one.
-        let leaves = (root..schema.num_columns()).skip_while(|leaf| schema.get_column_root_idx(*leaf) < root);
-        let mut leaves = leaves.take_while(|leaf| schema.get_column_root_idx(*leaf) == root);
-        let (leaf, None) = (leaves.next()?, leaves.next()) else { return None };
-        let column = schema.column(leaf);
-        if column.max_rep_level() != 0 || column.max_def_level() > 1 {
-            return None;
-        }
-        let form = form(segment, root, column.physical_type())?;
-        let readable = |encoding| match form {
-            Form::Packed { .. } => encoding == Encoding::DELTA_BINARY_PACKED,
-            Form::Floats { .. } => matches!(encoding, Encoding::PLAIN | Encoding::BYTE_STREAM_SPLIT),
-            Form::Booleans => encoding == Encoding::RLE,
-            Form::Text => matches!(encoding, Encoding::PLAIN | Encoding::RLE_DICTIONARY),
-        };
-        let groups = segment.parquet().row_groups();
-        let mut encodings = groups.iter().flat_map(|group| group.column(leaf).encodings());
-        if !encodings.all(|encoding| encoding == Encoding::RLE || readable(encoding)) {
-            return None;
-        }
+        let Layout { leaf, form, nullable, may_have_nulls } = layout::layout(segment, root)?;
         Some(ColumnPages {
             segment: Arc::clone(segment),
             input: Arc::clone(input),
             root,
             leaf,
             form,
-            nullable: column.max_def_level() == 1,
-            coded,
+            nullable,
+            may_have_nulls,
+            coded: coded && form == Form::Text,
             group: None,
-            pages: VecDeque::with_capacity(PAGES_KEPT),
+            pages: VecDeque::new(),
             pages_max: PAGES_KEPT,
             batch: Batch { rows: 0..u32::MAX, next: u32::MAX },
             is_cached: true,
@@ -157,6 +127,11 @@ impl ColumnPages {
             part.filtered(&kept)
         };
         self.parts(rows, keep).and_then(|parts| joined(parts, self.coded))
+    }
+
+    /// Where the row's page ends, if the column has byte strings. They may be long, so a batch should not join pages of them.
+    pub(super) fn bytes_page_end(&self, row: u32) -> Option<u32> {
+        (self.form == Form::Bytes).then(|| self.locate(row).ok()).flatten().map(|place| place.rows.end)
     }
 
     /// For a column whose pages are wanted again when all rows of a batch have been chosen.
@@ -196,8 +171,15 @@ impl ColumnPages {
 
     /// Piece by piece, with the number of rows before it.
     fn parts(&mut self, rows: &[Range<u32>], take: impl Fn(usize, Page) -> Result<Page>) -> Result<Vec<Page>> {
-        let (mut parts, mut before) = (Vec::with_capacity(rows.len()), 0);
-        for range in rows {
+        let (mut parts, mut before, mut rest) = (Vec::new(), 0, rows);
+        while let Some(range) = rest.first() {
+            if let Some((part, ranges_count)) = self.gathered(rest)? {
+                let length = part.len();
+                parts.push(take(before, part)?);
+                (rest, before) = (&rest[ranges_count..], before + length);
+                continue;
+            }
+            rest = &rest[1..];
             let mut start = range.start;
             while start < range.end {
                 let at = self.page_of(start)?;
@@ -207,6 +189,9 @@ impl ColumnPages {
                 let part = match page {
                     Loaded::Decoded(page) => page.slice(offset, length),
                     Loaded::Compact(page) => Page::Values(self.expanded(page, offset..offset + length)?),
+                    Loaded::Codes(page, texts) => {
+                        Page::Codes { codes: page.codes(offset..offset + length), texts: Arc::clone(texts) }
+                    }
                 };
                 parts.push(take(before, part)?);
                 (start, before) = (end, before + length);
@@ -242,16 +227,16 @@ impl ColumnPages {
         Ok(Place { group: number, number: page, rows, location: PageLocation::clone(&offsets[page]) })
     }
 
-    /// The part of the row's page to decode, counted from its start. It ends with the last row that the scan wants.
+    /// The part of the row's page to decode, counted from its start. It ends with the last row that the scan wants in it.
     fn wanted(&self, page: &Range<u32>, row: u32) -> Range<usize> {
         let Batch { rows: batch, next } = &self.batch;
         let end =
             self.input.wanted_end(page).map_or(page.end, |end| if end > *next { end } else { end.min(batch.end) });
-        let rows = page.start.max(batch.start)..end;
-        if !rows.contains(&row) || page.len() <= SHORT_PAGE_ROWS {
+        let rows = row..end;
+        if !(batch.start..end).contains(&row) || page.len() <= SHORT_PAGE_ROWS {
             return 0..page.len();
         }
-        let skips = matches!(self.form, Form::Packed { .. }) && rows.len() * picked::PICKED_BELOW < page.len();
+        let skips = rows.len() * picked::PICKED_BELOW < page.len();
         let start = if skips { rows.start } else { page.start };
         (start - page.start) as usize..(end - page.start) as usize
     }
@@ -290,15 +275,26 @@ impl ColumnPages {
             Some(CachedPage::Encoded(kind, padded)) => {
                 return decode(&kind, &padded, &wanted, false).map(|page| (wanted, page));
             }
-            Some(CachedPage::Compact(page)) => return Ok((0..rows, Loaded::Compact(page))),
+            Some(CachedPage::Compact(page)) => {
+                let page = match &group.dictionary {
+                    Some(texts) => Loaded::Codes(page, Arc::clone(texts)),
+                    None => Loaded::Compact(page),
+                };
+                return Ok((0..rows, page));
+            }
+            Some(CachedPage::Sparse(values, nulls)) => {
+                return Ok((0..rows, Loaded::Decoded(Page::Sparse { values, nulls })));
+            }
             Some(CachedPage::Decoded(values)) => return Ok((0..rows, Loaded::Decoded(Page::Values(values)))),
             Some(CachedPage::ReadOnce(kind, padded)) => (kind, padded, true),
             None => {
                 let (kind, mut padded) =
                     self.page_at(group.number, location.offset, i64::from(location.compressed_page_size))?;
                 padded.resize(padded.len() + SLACK_BYTES, 0);
-                // Only integers have a compact form. Other pages take no more work once they are decoded as a whole.
-                let is_free = wanted.len() == rows && !matches!(self.form, Form::Packed { .. });
+                // Only integers and codes have a compact form. Other pages take no more work once they are decoded as a whole.
+                let has_integers = matches!(self.form, Form::Packed { .. })
+                    || matches!(kind, Kind::Data { encoding: Encoding::RLE_DICTIONARY, .. });
+                let is_free = wanted.len() == rows && !has_integers && cache.is_some();
                 (kind, Arc::new(padded), is_hot || is_free)
             }
         };
@@ -307,13 +303,15 @@ impl ColumnPages {
         if let Some(cache) = cache {
             // Numerics take several times as long to decode as other values.
             let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
+            let bytes_max = worth_bytes(rows, padded.len());
             let cached = match &page {
                 _ if !repacks => CachedPage::ReadOnce(kind, padded),
-                Loaded::Compact(page) => CachedPage::Compact(Arc::clone(page)),
-                Loaded::Decoded(Page::Values(values))
-                    if is_numeric || values.get_buffer_memory_size() <= DECODED_FACTOR_MAX * padded.len() =>
-                {
+                Loaded::Compact(page) | Loaded::Codes(page, _) => CachedPage::Compact(Arc::clone(page)),
+                Loaded::Decoded(Page::Values(values)) if is_numeric || values.get_buffer_memory_size() <= bytes_max => {
                     CachedPage::Decoded(Arc::clone(values))
+                }
+                Loaded::Decoded(Page::Sparse { values, nulls }) => {
+                    CachedPage::Sparse(Arc::clone(values), nulls.clone())
                 }
                 _ => CachedPage::Encoded(kind, padded),
             };
@@ -333,8 +331,8 @@ impl ColumnPages {
             }
             let (kind, bytes) = self.page_at(number, start, column.data_page_offset() - start)?;
             let Kind::Dictionary { values } = kind else { return Err(self.damaged("a dictionary is missing")) };
-            let texts = plain_texts(&bytes, values, None).map_err(|reason| self.damaged(reason))?;
-            let texts: ArrayRef = Arc::new(texts);
+            let texts = Texts::plain(&bytes, values).and_then(|texts| texts.array(self.form, None));
+            let texts = texts.map_err(|reason| self.damaged(reason))?;
             if let Some(cache) = cache {
                 if self.is_cached {
                     cache.offer(start, CachedPage::Decoded(Arc::clone(&texts)));
@@ -365,22 +363,7 @@ impl ColumnPages {
     }
 }
 
-fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
-    use DataType::*;
-    let stored = segment.columns[root].stored;
-    match segment.metadata.schema().field(root).data_type() {
-        Decimal64(..) if matches!(stored, Stored::Float64 { .. } | Stored::Float32 { .. } | Stored::Numeric { .. }) => {
-            Some(Form::Packed { narrow: false })
-        }
-        Decimal128(..) if stored == Stored::Plain && matches!(physical, Type::INT32 | Type::INT64) => {
-            Some(Form::Packed { narrow: physical == Type::INT32 })
-        }
-        Int64 | Timestamp(..) | Time64(TimeUnit::Microsecond) => Some(Form::Packed { narrow: false }),
-        Int8 | Int16 | Int32 | Date32 => Some(Form::Packed { narrow: true }),
-        Float64 => Some(Form::Floats { bytes: 8 }),
-        Float32 => Some(Form::Floats { bytes: 4 }),
-        Boolean => Some(Form::Booleans),
-        Utf8 if stored == Stored::Plain => Some(Form::Text),
-        _ => None,
-    }
+/// The memory that the cache grants a page in a form that can be read from any row on.
+fn worth_bytes(rows: usize, encoded_bytes: usize) -> usize {
+    rows.max(DECODED_FACTOR_MAX * encoded_bytes)
 }

@@ -1,21 +1,25 @@
-//! Texts of a page: themselves, or as places in the dictionary of their row group, from which they are made for the rows that
-//! are wanted only.
+//! Texts or byte strings of a page: themselves, or as places in the dictionary of their row group, from which they are made for
+//! the rows that are wanted only.
 
-use crate::encodings::hybrid;
+use crate::columns::Form;
+use crate::encodings::{hybrid, packed};
 use crate::error::Result;
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, StringBuilder, UInt32Array, make_array,
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, DictionaryArray, GenericByteArray, StringArray, StringBuilder,
+    UInt32Array, make_array,
 };
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, take};
+use arrow::datatypes::{ByteArrayType, DataType};
 use kernels::arrays::filter;
-use parquet::basic::Encoding;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Texts that follow themselves at least this often on average are copied run by run.
 const RUN_ROWS_MIN: usize = 8;
 /// A copy of this fixed length needs no call, so a shorter text is copied with what follows it.
 const SHORT_BYTES: usize = 32;
+const CUT_OFF: &str = "a text is cut off";
 
 type Decoded<T> = std::result::Result<T, String>;
 
@@ -26,7 +30,7 @@ pub(super) enum Page {
         codes: UInt32Array,
         texts: ArrayRef,
     },
-    /// Numbers of a fixed width, without gaps for the NULLs between them.
+    /// Numbers, texts or byte strings, without gaps for the NULLs between them.
     Sparse {
         values: ArrayRef,
         nulls: NullBuffer,
@@ -68,7 +72,11 @@ impl Page {
         match self {
             Page::Values(values) => Ok(values),
             Page::Sparse { values, nulls } => with_gaps(&values, nulls),
-            Page::Codes { codes, texts } => match of_runs(&codes, texts.as_string()) {
+            // The first page of byte strings is always coded, even if no value repeats. Long ones are not worth a copy.
+            Page::Codes { codes, texts } if *texts.data_type() == DataType::Binary && are_consecutive(&codes) => {
+                Ok(texts.slice(codes.value(0) as usize, codes.len()))
+            }
+            Page::Codes { codes, texts } => match texts.as_string_opt().and_then(|texts| of_runs(&codes, texts)) {
                 Some(texts) => Ok(Arc::new(texts)),
                 None => Ok(take(&texts, &codes, None)?),
             },
@@ -76,16 +84,45 @@ impl Page {
     }
 }
 
+fn are_consecutive(codes: &UInt32Array) -> bool {
+    !codes.is_empty() && codes.null_count() == 0 && codes.values().is_sorted_by(|code, next| *code + 1 == *next)
+}
+
 fn with_gaps(values: &ArrayRef, nulls: NullBuffer) -> Result<ArrayRef> {
-    let (data, gaps) = (values.to_data(), Some(&nulls));
+    match values.data_type() {
+        DataType::Utf8 => return bytes_with_gaps(values.as_string::<i32>(), nulls),
+        DataType::Binary => return bytes_with_gaps(values.as_binary::<i32>(), nulls),
+        _ => {}
+    }
+    let data = values.to_data();
     let buffer = match data.data_type().primitive_width() {
-        Some(1) => Buffer::from_vec(spread(data.buffer::<i8>(0).to_vec(), gaps)),
-        Some(2) => Buffer::from_vec(spread(data.buffer::<i16>(0).to_vec(), gaps)),
-        Some(4) => Buffer::from_vec(spread(data.buffer::<i32>(0).to_vec(), gaps)),
-        Some(8) => Buffer::from_vec(spread(data.buffer::<i64>(0).to_vec(), gaps)),
-        _ => Buffer::from_vec(spread(data.buffer::<i128>(0).to_vec(), gaps)),
+        Some(1) => Buffer::from_vec(in_rows(data.buffer::<i8>(0), &nulls, 0)),
+        Some(2) => Buffer::from_vec(in_rows(data.buffer::<i16>(0), &nulls, 0)),
+        Some(4) => Buffer::from_vec(in_rows(data.buffer::<i32>(0), &nulls, 0)),
+        Some(8) => Buffer::from_vec(in_rows(data.buffer::<i64>(0), &nulls, 0)),
+        _ => Buffer::from_vec(in_rows(data.buffer::<i128>(0), &nulls, 0)),
     };
     Ok(make_array(data.into_builder().offset(0).len(nulls.len()).nulls(Some(nulls)).buffers(vec![buffer]).build()?))
+}
+
+/// It shares the bytes of `values`, but only theirs: Arrow checks all that a new array of texts refers to.
+fn bytes_with_gaps<T: ByteArrayType<Offset = i32>>(
+    values: &GenericByteArray<T>,
+    nulls: NullBuffer,
+) -> Result<ArrayRef> {
+    let offsets = values.value_offsets();
+    let bytes = values.values().slice_with_length(offsets[0] as usize, (offsets[values.len()] - offsets[0]) as usize);
+    let offsets = OffsetBuffer::new(offsets_of_rows(offsets, &nulls).into());
+    Ok(Arc::new(GenericByteArray::<T>::try_new(offsets, bytes, Some(nulls))?))
+}
+
+/// The offsets of values without gaps, repeated for each NULL, and counted from the first.
+fn offsets_of_rows(offsets: &[i32], nulls: &NullBuffer) -> Vec<i32> {
+    let mut all = Vec::with_capacity(nulls.len() + 1);
+    for (row, offset) in nulls.valid_indices().chain([nulls.len()]).zip(offsets) {
+        all.resize(row + 1, offset - offsets[0]);
+    }
+    all
 }
 
 /// The values of all, one after the other; if `coded`, as places in their dictionary where they have one in common.
@@ -115,21 +152,6 @@ fn same_dictionary(parts: &[Page]) -> Option<Result<Page>> {
     Some(codes.map(|codes| Page::Codes { codes: codes.to_data().into(), texts }).map_err(Into::into))
 }
 
-pub(super) fn texts_of(
-    bytes: &[u8],
-    encoding: Encoding,
-    dictionary: Option<&ArrayRef>,
-    there: usize,
-    nulls: Option<NullBuffer>,
-) -> Decoded<Page> {
-    if encoding != Encoding::PLAIN {
-        let texts = dictionary.ok_or("a page without its dictionary")?;
-        let codes = spread(codes_of(bytes, texts.len(), there)?, nulls.as_ref());
-        return Ok(Page::Codes { codes: UInt32Array::new(codes.into(), nulls), texts: Arc::clone(texts) });
-    }
-    Ok(Page::Values(Arc::new(plain_texts(bytes, there, nulls)?)))
-}
-
 /// The values in the places of their rows, with zeros for NULLs.
 pub(super) fn spread<T: Copy + Default>(values: Vec<T>, nulls: Option<&NullBuffer>) -> Vec<T> {
     let Some(nulls) = nulls else { return values };
@@ -154,9 +176,9 @@ pub(super) fn in_rows<T: Copy>(mut values: &[T], nulls: &NullBuffer, filler: T) 
 }
 
 /// The places of a page's texts in their dictionary.
-fn codes_of(bytes: &[u8], entries: usize, count: usize) -> Decoded<Vec<u32>> {
+pub(super) fn codes_of(bytes: &[u8], entries: usize, part: Range<usize>) -> Decoded<Vec<u32>> {
     let (width, runs) = bytes.split_first().ok_or("an empty page of a dictionary")?;
-    let codes = hybrid::decode_codes(runs, usize::from(*width), count)?;
+    let codes = hybrid::decode_codes(runs, usize::from(*width), part)?;
     let limit = u32::try_from(entries).unwrap_or(u32::MAX);
     if codes.iter().fold(false, |any, code| any | (*code >= limit)) {
         return Err(format!("an entry beyond a dictionary of {entries}"));
@@ -164,37 +186,16 @@ fn codes_of(bytes: &[u8], entries: usize, count: usize) -> Decoded<Vec<u32>> {
     Ok(codes)
 }
 
-/// `bytes` have `count` texts, which are those of the rows that are not NULL.
-pub(super) fn plain_texts(bytes: &[u8], count: usize, nulls: Option<NullBuffer>) -> Decoded<StringArray> {
-    let (mut rest, mut texts) =
-        (bytes, Vec::<u8>::with_capacity(bytes.len().saturating_sub(count.saturating_mul(4)) + SHORT_BYTES));
-    let mut offsets = Vec::with_capacity(count.min(bytes.len()) + 1);
-    offsets.push(0);
-    for _ in 0..count {
-        let split = rest.split_first_chunk::<4>();
-        let split = split.and_then(|(length, after)| after.split_at_checked(u32::from_le_bytes(*length) as usize));
-        let (text, after) = split.ok_or("a text is cut off")?;
-        match rest[4..].first_chunk::<SHORT_BYTES>() {
-            Some(more) if text.len() <= SHORT_BYTES => {
-                let end = texts.len() + text.len();
-                texts.extend_from_slice(more);
-                texts.truncate(end);
-            }
-            _ => texts.extend_from_slice(text),
-        }
-        // A page is no longer than that counts.
-        offsets.push(texts.len() as i32);
-        rest = after;
-    }
-    if let Some(nulls) = &nulls {
-        let mut texts_before = 0;
-        let spread = [false].into_iter().chain(nulls).map(|there| {
-            texts_before += usize::from(there);
-            offsets[texts_before]
-        });
-        offsets = spread.collect();
-    }
-    Texts { bytes: texts, offsets }.checked(nulls).ok_or_else(|| "a text is not UTF-8".to_owned())
+/// The first of some plain texts, and the others.
+#[inline]
+fn split_text(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, after) = bytes.split_first_chunk::<4>()?;
+    after.split_at_checked(u32::from_le_bytes(*length) as usize)
+}
+
+/// What follows so many plain texts.
+fn after_texts(bytes: &[u8], count: usize) -> Decoded<&[u8]> {
+    (0..count).try_fold(bytes, |rest, _| Some(split_text(rest)?.1)).ok_or_else(|| CUT_OFF.to_owned())
 }
 
 /// The texts of codes that come in long runs and without NULLs.
@@ -212,13 +213,99 @@ fn of_runs(codes: &UInt32Array, dictionary: &StringArray) -> Option<StringArray>
     texts.checked(None)
 }
 
-/// The parts of an array of texts. In a sorted segment one follows itself thousands of times.
-struct Texts {
+/// The parts of an array of texts or byte strings. In a sorted segment one follows itself thousands of times.
+pub(super) struct Texts {
     bytes: Vec<u8>,
     offsets: Vec<i32>,
 }
 
 impl Texts {
+    /// `bytes` have `count` texts, each after its length.
+    pub(super) fn plain(bytes: &[u8], count: usize) -> Decoded<Texts> {
+        let (mut rest, mut texts) =
+            (bytes, Vec::<u8>::with_capacity(bytes.len().saturating_sub(count.saturating_mul(4)) + SHORT_BYTES));
+        let mut offsets = Vec::with_capacity(count.min(bytes.len()) + 1);
+        offsets.push(0);
+        for _ in 0..count {
+            let (text, after) = split_text(rest).ok_or(CUT_OFF)?;
+            match rest[4..].first_chunk::<SHORT_BYTES>() {
+                Some(more) if text.len() <= SHORT_BYTES => {
+                    let end = texts.len() + text.len();
+                    texts.extend_from_slice(more);
+                    texts.truncate(end);
+                }
+                _ => texts.extend_from_slice(text),
+            }
+            // A page is no longer than that counts.
+            offsets.push(texts.len() as i32);
+            rest = after;
+        }
+        Ok(Texts { bytes: texts, offsets })
+    }
+
+    /// As `plain`, for a `part` of the texts.
+    pub(super) fn plain_part(bytes: &[u8], count: usize, part: Range<usize>) -> Decoded<Texts> {
+        let rest = after_texts(bytes, part.start)?;
+        let later_bytes = if part.end == count { 0 } else { after_texts(rest, part.len())?.len() };
+        Texts::plain(&rest[..rest.len() - later_bytes], part.len())
+    }
+
+    /// A `part` of the `count` values of a page in Parquet's DELTA_BYTE_ARRAY, which `packed::SLACK_BYTES` follow.
+    ///
+    /// ```text
+    /// how much each value shares with the one before, packed | how much is its own, packed | the own bytes of all
+    /// ```
+    pub(super) fn prefixed(padded: &[u8], count: usize, part: Range<usize>, bytes_max: usize) -> Decoded<Texts> {
+        let mut offsets = vec![0];
+        if part.is_empty() {
+            return Ok(Texts { bytes: Vec::new(), offsets });
+        }
+        let lengths = |padded: &[u8]| -> Decoded<Vec<usize>> {
+            Ok(packed::decode(padded, count, 0..part.end)?.into_iter().map(|length| length as u32 as usize).collect())
+        };
+        let second = packed::after(padded, count)?;
+        let (shared, own, rest) = (lengths(padded)?, lengths(second)?, packed::after(second, count)?);
+        // The values before one that shares nothing are not needed.
+        let first = shared[..=part.start].iter().rposition(|length| *length == 0).unwrap_or(0);
+        let own_bytes = own[..first].iter().sum::<usize>()..rest.len() - packed::SLACK_BYTES;
+        let mut rest = rest.get(own_bytes).ok_or(CUT_OFF)?;
+        let all_bytes = shared[first..].iter().chain(&own[first..]).sum::<usize>();
+        if all_bytes > bytes_max {
+            return Err(format!("a page stands for {all_bytes} bytes"));
+        }
+        let (mut bytes, mut previous_start) = (Vec::<u8>::with_capacity(all_bytes), 0);
+        offsets.reserve_exact(part.end - first);
+        for (shared, own) in shared[first..].iter().zip(&own[first..]) {
+            let start = bytes.len();
+            if previous_start + shared > start {
+                return Err("a value shares more than the one before it has".to_owned());
+            }
+            bytes.extend_from_within(previous_start..previous_start + shared);
+            bytes.extend_from_slice(rest.split_off(..*own).ok_or(CUT_OFF)?);
+            offsets.push(bytes.len() as i32);
+            previous_start = start;
+        }
+        offsets.drain(..part.start - first);
+        let skipped_bytes = offsets[0];
+        if skipped_bytes > 0 {
+            bytes = bytes[skipped_bytes as usize..].to_vec();
+            offsets = offsets.iter().map(|offset| offset - skipped_bytes).collect();
+        }
+        Ok(Texts { bytes, offsets })
+    }
+
+    /// They are the values of the rows that are not NULL.
+    pub(super) fn array(mut self, form: Form, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+        if let Some(nulls) = &nulls {
+            self.offsets = offsets_of_rows(&self.offsets, nulls);
+        }
+        if form == Form::Bytes {
+            let values = BinaryArray::try_new(OffsetBuffer::new(self.offsets.into()), self.bytes.into(), nulls);
+            return Ok(Arc::new(values.map_err(|error| error.to_string())?));
+        }
+        Ok(Arc::new(self.checked(nulls).ok_or("a text is not UTF-8")?))
+    }
+
     /// `None` unless each text is UTF-8. Beyond ASCII, Arrow's check takes longer than a vectorized one and a copy together.
     fn checked(self, nulls: Option<NullBuffer>) -> Option<StringArray> {
         if self.bytes.is_ascii() {
@@ -255,7 +342,8 @@ mod tests {
     fn read(texts: &[Option<&[u8]>]) -> Decoded<StringArray> {
         let page = texts.iter().flatten().flat_map(|text| [&(text.len() as u32).to_le_bytes()[..], text].concat());
         let nulls = texts.iter().map(Option::is_some).collect();
-        plain_texts(&page.collect::<Vec<_>>(), texts.iter().flatten().count(), Some(nulls))
+        let all = Texts::plain(&page.collect::<Vec<_>>(), texts.iter().flatten().count())?;
+        Ok(all.array(Form::Text, Some(nulls))?.as_string::<i32>().clone())
     }
 
     #[test]
@@ -266,5 +354,26 @@ mod tests {
         let (first, rest) = long.as_bytes().split_at(1);
         assert!(read(&[Some(rest)]).is_err());
         assert!(read(&[Some(first), Some(rest)]).is_err());
+    }
+
+    #[test]
+    fn values_that_share_prefixes_come_back_and_wrong_lengths_are_refused() {
+        // The example of Parquet's documentation.
+        let read = |shared: [i64; 4], part: Range<usize>, bytes_max| {
+            let mut page = Vec::new();
+            for lengths in [shared, [4, 2, 6, 5]] {
+                packed::encode(&lengths, true, packed::Packing::Bits, &mut page);
+            }
+            page.extend(b"axislebabbleyhood".iter().chain(&[0; packed::SLACK_BYTES]));
+            let all = Texts::prefixed(&page, 4, part, bytes_max).ok()?.array(Form::Text, None).unwrap();
+            Some(Vec::from_iter(all.as_string::<i32>().iter().flatten()).join(" "))
+        };
+        assert_eq!(read([0, 2, 0, 3], 0..4, 22).unwrap(), "axis axle babble babyhood");
+        assert_eq!(read([0, 2, 0, 3], 1..3, 22).unwrap(), "axle babble");
+        assert_eq!(read([0, 2, 0, 3], 3..4, 22).unwrap(), "babyhood");
+        assert_eq!(read([0, 2, 0, 3], 0..4, 21), None);
+        for shared in [[1, 2, 0, 3], [0, 5, 0, 3], [0, 2, 0, -1]] {
+            assert_eq!(read(shared, 0..4, 100), None, "{shared:?}");
+        }
     }
 }

@@ -9,6 +9,7 @@ use crate::encodings::packed::{pack, put_varint};
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 use kernels::Kernels;
+use std::ops::Range;
 
 /// Bytes of eight equal bits each that are worth a run of their own.
 const RUN_BYTES_MIN: usize = 4;
@@ -74,19 +75,25 @@ fn decode(
     Ok(())
 }
 
-/// The first `count` values. Quickest when `packed::SLACK_BYTES` follow them.
+/// A `part` of the values. Quickest when `packed::SLACK_BYTES` follow them.
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub fn decode_codes(bytes: &[u8], width: usize, count: usize) -> Result<Vec<u32>, String> {
-    let (kernels, mut codes) = (Kernels::best(), Vec::with_capacity(count.min(VALUES_MAX)));
-    decode(bytes, width, count, |run| {
-        let start = codes.len();
+pub fn decode_codes(bytes: &[u8], width: usize, part: Range<usize>) -> Result<Vec<u32>, String> {
+    let (kernels, mut codes) = (Kernels::best(), Vec::with_capacity(part.len().min(VALUES_MAX)));
+    let mut unwanted = part.start;
+    decode(bytes, width, part.end, |run| {
+        let (Run::Repeated { count, .. } | Run::Packed { count, .. }) = run;
+        let (start, skipped) = (codes.len(), unwanted.min(count));
+        unwanted -= skipped;
         match run {
-            Run::Repeated { value, count } => codes.resize(start + count, value),
-            Run::Packed { bytes, count } => {
-                codes.resize(start + count, 0);
-                kernels.unpack(bytes, width, &mut codes[start..]);
+            _ if skipped == count => {}
+            Run::Repeated { value, .. } => codes.resize(start + count - skipped, value),
+            Run::Packed { bytes, .. } => {
+                // Only a group of eight begins with a byte.
+                codes.resize(start + count - skipped / 8 * 8, 0);
+                kernels.unpack(&bytes[skipped / 8 * width..], width, &mut codes[start..]);
+                codes.drain(start..start + skipped % 8);
             }
         }
         Ok(())
@@ -190,12 +197,14 @@ mod tests {
             let codes = runs.iter().flat_map(|(code, count)| std::iter::repeat_n(*code >> (32 - width), *count));
             let (codes, mut bytes) = (codes.collect::<Vec<_>>(), Vec::new());
             encode(&codes, width, &mut bytes);
-            prop_assert_eq!(decode_codes(&bytes, width, codes.len()).unwrap(), codes);
+            for part in [0..codes.len(), codes.len() / 3..codes.len() / 2, codes.len() / 2..codes.len()] {
+                prop_assert_eq!(decode_codes(&bytes, width, part.clone()).unwrap(), &codes[part]);
+            }
         }
 
         #[test]
         fn any_bytes_are_values_or_an_error(bytes in prop::collection::vec(any::<u8>(), 0..100), width in 0usize..34) {
-            let _ = decode_codes(&bytes, width, 500);
+            let _ = decode_codes(&bytes, width, 11..500);
         }
     }
 
@@ -203,7 +212,7 @@ mod tests {
     fn packed_values_are_found_by_their_place() {
         // 0, 1, … 7 in three bits each, the example of Parquet's documentation.
         let bytes = [3, 0b1000_1000, 0b1100_0110, 0b1111_1010];
-        let values = decode_codes(&bytes, 3, 8).unwrap();
+        let values = decode_codes(&bytes, 3, 0..8).unwrap();
         assert_eq!(values, [0, 1, 2, 3, 4, 5, 6, 7]);
     }
 }

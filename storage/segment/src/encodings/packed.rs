@@ -159,6 +159,23 @@ pub fn decode_rows(padded: &[u8], rows: Range<u32>, mut wanted: &[u32], out: &mu
     })
 }
 
+/// What follows the `count` values that `padded` begins with, with the slack. Their last mini-block must be padded.
+///
+/// # Errors
+/// What is wrong with the bytes.
+pub fn after(padded: &[u8], count: usize) -> Result<&[u8], String> {
+    let Blocks { mut input, minis, mini, .. } = Blocks::open(padded, count)?;
+    let mut left = count.saturating_sub(1);
+    while left > 0 {
+        input.varint()?;
+        for width in input.take(minis)?.iter().take(left.div_ceil(mini)) {
+            input.take(mini * usize::from(*width) / 8)?;
+        }
+        left = left.saturating_sub(minis * mini);
+    }
+    Ok(&padded[input.at..])
+}
+
 /// A page behind its header.
 struct Blocks<'a> {
     input: Input<'a>,

@@ -67,6 +67,7 @@ fn encoding(number: Option<i64>) -> Decoded<Encoding> {
         Some(0) => Encoding::PLAIN,
         Some(3) => Encoding::RLE,
         Some(5) => Encoding::DELTA_BINARY_PACKED,
+        Some(7) => Encoding::DELTA_BYTE_ARRAY,
         Some(8) => Encoding::RLE_DICTIONARY,
         Some(9) => Encoding::BYTE_STREAM_SPLIT,
         other => return Err(format!("a page in encoding {other:?}")),

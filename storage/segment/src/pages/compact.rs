@@ -1,11 +1,11 @@
-//! Bit-packed pages as the page cache keeps them: as runs or narrow offsets, which a filter compares without decoding them.
+//! Pages of integers or dictionary codes as the page cache keeps them: as runs or narrow offsets, which a filter compares without decoding them.
 
 use super::decode::primitive;
-use super::{ColumnPages, DECODED_FACTOR_MAX, Form};
+use super::{ColumnPages, Form, worth_bytes};
 use crate::columns::{POWERS, Stored, restored_type};
 use crate::error::Result;
 use crate::texts::in_rows;
-use arrow::array::{Array, ArrayRef, Float64Array, Int32Array, make_array};
+use arrow::array::{Array, ArrayRef, Float64Array, Int32Array, UInt32Array, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::DataType;
 use kernels::{Compact, Kernels};
@@ -22,6 +22,13 @@ impl CompactPage {
     pub(crate) fn bytes(&self) -> usize {
         self.values.bytes() + self.nulls.as_ref().map_or(0, |nulls| nulls.buffer().capacity())
     }
+
+    /// These rows of a page of dictionary codes.
+    pub(super) fn codes(&self, rows: Range<usize>) -> UInt32Array {
+        let nulls = self.nulls.as_ref().map(|nulls| nulls.slice(rows.start, rows.len()));
+        let codes = Buffer::from_vec(Kernels::best().expand_i32(&self.values, rows));
+        UInt32Array::new(codes.into(), nulls.filter(|nulls| nulls.null_count() > 0))
+    }
 }
 
 impl ColumnPages {
@@ -37,12 +44,12 @@ impl ColumnPages {
         packed_bytes: usize,
     ) -> Option<CompactPage> {
         let ((stored, data_type), rows) = (self.stored(), nulls.map_or(values.len(), NullBuffer::len));
-        let decoded_bytes = rows * restored_type(stored, data_type).primitive_width()?;
-        // A plain table's key is worth more memory, because each lookup would decode a packed page as a whole.
+        let are_codes = matches!(self.form, Form::Text | Form::Bytes);
+        let width = if are_codes { size_of::<u32>() } else { restored_type(stored, data_type).primitive_width()? };
+        // A plain table's key and the names of series are worth more memory, because each search would decode a whole page.
         let (record, id) = (&self.segment.record, self.segment.columns[self.root].id);
-        let is_key = record.time.is_none() && id.is_some_and(|id| record.sort.first() == Some(&id));
-        let worth_bytes = if is_key { decoded_bytes } else { rows.max(DECODED_FACTOR_MAX * packed_bytes) };
-        let bytes_max = (decoded_bytes / 2).min(worth_bytes);
+        let is_key = (record.time.is_none() || are_codes) && id.is_some_and(|id| record.sort.first() == Some(&id));
+        let bytes_max = (rows * width / 2).min(if is_key { usize::MAX } else { worth_bytes(rows, packed_bytes) });
         // The sums of narrow values seldom wrap, and it is quicker to look than to cut them.
         let is_wide = |(min, max): (i64, i64)| i32::try_from(min).is_err() || i32::try_from(max).is_err();
         if self.form == (Form::Packed { narrow: true }) && Kernels::best().bounds_i64(values).is_some_and(is_wide) {

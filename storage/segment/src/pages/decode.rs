@@ -1,12 +1,13 @@
 //! Decodes the bytes of one page into the values that readers see.
 
-use super::{ColumnPages, Decoded, Form, Loaded};
+use super::layout::PAGE_VALUES_BYTES_MAX;
+use super::{ColumnPages, Decoded, Form, Loaded, worth_bytes};
 use crate::columns::{POWERS, Stored, restore, restored_type, unscale};
 use crate::encodings::hybrid;
 use crate::encodings::packed::{self, SLACK_BYTES};
 use crate::encodings::page::Kind;
-use crate::texts::{Page, spread, texts_of};
-use arrow::array::{ArrayData, ArrayRef, BooleanArray, make_array};
+use crate::texts::{Page, Texts, codes_of, spread};
+use arrow::array::{ArrayData, ArrayRef, BooleanArray, UInt32Array, make_array};
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType};
 use kernels::Kernels;
@@ -15,7 +16,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 impl ColumnPages {
-    /// A `part` of its `rows`, which begins with the first unless they are packed. `page` ends in `SLACK_BYTES` that are not its own.
+    /// A `part` of its `rows`. `compacts`: it is the whole page, and is meant for the cache. `page` ends in `SLACK_BYTES` that are not its own.
     pub(super) fn decode(
         &self,
         kind: &Kind,
@@ -45,34 +46,60 @@ impl ColumnPages {
         if there > stored || count - there > null_count {
             return Err("a page has other NULLs than it says".to_owned());
         }
-        let page = match self.form {
-            Form::Packed { .. } => {
-                let nulls = nulls.map(|nulls| nulls.slice(part.start, part.len())).filter(|it| it.null_count() > 0);
-                let skipped = there - (part.len() - nulls.as_ref().map_or(0, NullBuffer::null_count));
-                let mut values = packed::decode(padded, stored, skipped..there)?;
-                let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
-                match nulls {
-                    Some(nulls) if nulls.null_count() > values.len() && !is_numeric => {
-                        Ok(Page::Sparse { values: self.restored(values, None)?, nulls })
-                    }
-                    nulls => {
-                        if compacts && let Some(page) = self.compacted(&mut values, nulls.as_ref(), page.len()) {
-                            return Ok(Loaded::Compact(Arc::new(page)));
-                        }
-                        self.restored(values, nulls).map(Page::Values)
-                    }
+        let nulls = nulls.map(|nulls| nulls.slice(part.start, part.len())).filter(|it| it.null_count() > 0);
+        let wanted = there - (part.len() - nulls.as_ref().map_or(0, NullBuffer::null_count))..there;
+        let fits = |bytes: usize| !compacts || bytes <= worth_bytes(rows, page.len());
+        // Integers without gaps are quickest to decode. Other values leave them out only if the cache would not take them otherwise.
+        let is_sparse = 2 * wanted.len() < part.len()
+            && match self.form {
+                Form::Packed { .. } => {
+                    let is_numeric = matches!(self.segment.columns[self.root].stored, Stored::Numeric { .. });
+                    !is_numeric && fits(wanted.len() * size_of::<i64>() + rows / 8)
                 }
+                Form::Floats { bytes } => !fits(rows * bytes),
+                Form::Booleans => false,
+                Form::Text | Form::Bytes => {
+                    matches!(encoding, Encoding::PLAIN) && !fits(rows * size_of::<i32>() + page.len())
+                }
+            };
+        let (gaps, nulls) = if is_sparse { (nulls, None) } else { (None, nulls) };
+        let values = match (self.form, encoding) {
+            (Form::Packed { .. }, _) => {
+                let mut values = packed::decode(padded, stored, wanted)?;
+                if compacts
+                    && !is_sparse
+                    && let Some(page) = self.compacted(&mut values, nulls.as_ref(), page.len())
+                {
+                    return Ok(Loaded::Compact(Arc::new(page)));
+                }
+                self.restored(values, nulls)?
             }
-            Form::Floats { bytes } if values.len() != stored * bytes => {
-                Err(format!("a page has {} bytes in place of {}", values.len(), stored * bytes))
+            (Form::Floats { bytes }, _) if values.len() != stored * bytes => {
+                return Err(format!("a page has {} bytes in place of {}", values.len(), stored * bytes));
             }
-            Form::Floats { bytes } => self.floats(values, encoding, bytes, there, nulls).map(Page::Values),
-            Form::Booleans => booleans(values, there, nulls).map(Page::Values),
-            Form::Text => {
-                texts_of(if encoding == Encoding::PLAIN { values } else { padded }, encoding, texts, there, nulls)
+            (Form::Floats { bytes }, _) => self.floats(values, encoding, bytes, wanted, nulls)?,
+            (Form::Booleans, _) => booleans(values, wanted, nulls)?,
+            (form, Encoding::PLAIN) => Texts::plain_part(values, stored, wanted)?.array(form, nulls)?,
+            (form, Encoding::DELTA_BYTE_ARRAY) => {
+                Texts::prefixed(padded, stored, wanted, PAGE_VALUES_BYTES_MAX)?.array(form, nulls)?
+            }
+            _ => {
+                let texts = Arc::clone(texts.ok_or("a page without its dictionary")?);
+                let codes = codes_of(padded, texts.len(), wanted)?;
+                let mut wide = compacts.then(|| Vec::from_iter(codes.iter().map(|code| i64::from(*code))));
+                return Ok(match wide.as_mut().and_then(|wide| self.compacted(wide, nulls.as_ref(), page.len())) {
+                    Some(page) => Loaded::Codes(Arc::new(page), texts),
+                    None => {
+                        let codes = UInt32Array::new(spread(codes, nulls.as_ref()).into(), nulls);
+                        Loaded::Decoded(Page::Codes { codes, texts })
+                    }
+                });
             }
         };
-        page.map(Loaded::Decoded)
+        Ok(Loaded::Decoded(match gaps {
+            Some(nulls) => Page::Sparse { values, nulls },
+            None => Page::Values(values),
+        }))
     }
 
     /// Stored integers as readers see them.
@@ -102,18 +129,18 @@ impl ColumnPages {
         }
     }
 
-    /// The first `there` values of the page.
+    /// The `wanted` values of the page.
     fn floats(
         &self,
         bytes: &[u8],
         encoding: Encoding,
         width: usize,
-        there: usize,
+        wanted: Range<usize>,
         nulls: Option<NullBuffer>,
     ) -> Decoded<ArrayRef> {
         let data_type = self.segment.metadata.schema().field(self.root).data_type();
         if encoding == Encoding::PLAIN {
-            let bytes = &bytes[..there * width];
+            let bytes = &bytes[wanted.start * width..wanted.end * width];
             return match width {
                 4 => {
                     let values = bytes.as_chunks().0.iter().map(|bytes| f32::from_le_bytes(*bytes));
@@ -125,7 +152,8 @@ impl ColumnPages {
                 }
             };
         }
-        let stream = |byte: usize| &bytes[byte * (bytes.len() / width)..][..there];
+        let there = wanted.len();
+        let stream = |byte: usize| &bytes[byte * (bytes.len() / width) + wanted.start..][..there];
         if width == 4 {
             let streams: [&[u8]; 4] = std::array::from_fn(stream);
             let values = (0..there).map(|at| f32::from_le_bytes(std::array::from_fn(|byte| streams[byte][at])));
@@ -138,8 +166,9 @@ impl ColumnPages {
 }
 
 /// The runs follow their length, which has four bytes.
-fn booleans(bytes: &[u8], there: usize, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
-    let mut values = hybrid::decode_validity(bytes.get(4..).unwrap_or_default(), there)?;
+fn booleans(bytes: &[u8], wanted: Range<usize>, nulls: Option<NullBuffer>) -> Decoded<ArrayRef> {
+    let all = hybrid::decode_validity(bytes.get(4..).unwrap_or_default(), wanted.end)?;
+    let mut values = all.slice(wanted.start, wanted.len());
     if nulls.is_some() {
         values = spread(values.iter().collect(), nulls.as_ref()).into();
     }

@@ -1,6 +1,6 @@
 //! Bisection in the pages of the column that a segment is sorted by first, or in the times of one series. Their NULLs come last, and never qualify.
 
-use super::{ColumnPages, Form, Loaded};
+use super::{ColumnPages, CompactPage, Form, Loaded};
 use crate::columns::comparable;
 use crate::error::Result;
 use crate::skip_scan::{search, skip_scan};
@@ -17,8 +17,7 @@ impl ColumnPages {
     }
 
     pub(crate) fn may_have_nulls(&self) -> bool {
-        let mut columns = self.segment.parquet().row_groups().iter().map(|group| group.column(self.leaf));
-        self.nullable && columns.any(|column| column.statistics().and_then(|it| it.null_count_opt()) != Some(0))
+        self.may_have_nulls
     }
 
     /// The rows that a search leaves. They lie in all ranges among `kinds`, but may fail the others. A compact page is not expanded.
@@ -31,12 +30,18 @@ impl ColumnPages {
                 let (all, page) = &self.pages[at];
                 let end = range.end.min(all.end);
                 let (offset, length) = ((start - all.start) as usize, (end - start) as usize);
+                let values_count = |page: &CompactPage| {
+                    (length - page.nulls.as_ref().map_or(0, |it| it.slice(offset, length).null_count())) as u32
+                };
                 let found = match page {
                     Loaded::Decoded(page) => search_page(&page.slice(offset, length), kinds),
                     Loaded::Compact(page) => {
-                        let nulls_count = page.nulls.as_ref().map_or(0, |it| it.slice(offset, length).null_count());
-                        let value = |at: u32| ScalarRef::Int(page.values.value(offset + at as usize));
-                        search(kinds, (length - nulls_count) as u32, value)
+                        search(kinds, values_count(page), |at| ScalarRef::Int(page.values.value(offset + at as usize)))
+                    }
+                    Loaded::Codes(page, texts) => {
+                        let texts = texts.as_string::<i32>();
+                        let text = |at: u32| texts.value(page.values.value(offset + at as usize) as usize);
+                        search_texts(kinds, values_count(page), text)
                     }
                 };
                 left.extend(found.into_iter().map(|found| start + found.start..start + found.end));
@@ -63,7 +68,10 @@ fn search_page(page: &Page, kinds: &[PredicateKind]) -> Vec<Range<u32>> {
             _ => search_integers(data.buffer::<i64>(0), count, kinds),
         };
     };
-    let text = |at: u32| texts.value(codes.map_or(at, |codes| codes.value(at as usize)) as usize);
+    search_texts(kinds, count, |at| texts.value(codes.map_or(at, |codes| codes.value(at as usize)) as usize))
+}
+
+fn search_texts<'a>(kinds: &'a [PredicateKind], count: u32, text: impl Copy + Fn(u32) -> &'a str) -> Vec<Range<u32>> {
     let left = search(kinds, count, |at| ScalarRef::Bytes(text(at).as_bytes()));
     match kinds.iter().find_map(|kind| if let PredicateKind::Test(test) = kind { Some(&**test) } else { None }) {
         Some(test) => left.into_iter().flat_map(|rows| skip_scan(test, rows, text)).collect(),

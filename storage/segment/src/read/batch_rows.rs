@@ -21,8 +21,10 @@ impl SegmentScan {
             let ranges = self.rows.iter().take_while(|range| range.start < end);
             ranges.map(|range| (range.start..range.end.min(end)).len()).sum::<usize>()
         };
-        let in_page = rows_before(self.segment.page_end(first.start));
-        let is_dense = in_page >= DENSE_ROWS_MIN || first.len() >= PAGE_ROWS;
+        let bytes_end = self.pages.values().filter_map(|column| column.bytes_page_end(first.start)).min();
+        let bytes_end = bytes_end.filter(|end| *end < first.end);
+        let in_page = rows_before(self.segment.page_end(first.start).min(bytes_end.unwrap_or(u32::MAX)));
+        let is_dense = in_page >= DENSE_ROWS_MIN || first.len() >= PAGE_ROWS || bytes_end.is_some();
         self.batch_rows.min(if is_dense { in_page } else { rows_before(group_end) }).max(1)
     }
 

@@ -1,6 +1,7 @@
 //! What a read of one series costs, and that every byte of it is checked.
 
 use super::*;
+use arrow::array::{AsArray, BinaryArray};
 
 const SERIES_ROWS: usize = 288;
 
@@ -21,8 +22,7 @@ fn readings(sensors_count: usize, series_rows: usize) -> RecordBatch {
         Arc::new(StringArray::from_iter_values(all().map(|_| if dice.one_in(50) { "fault" } else { "ok" }))),
         Arc::new(StringArray::from_iter_values(all().map(attributes))),
     ];
-    let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+    with_ids(arrays)
 }
 
 /// Writes the rows, and has read nothing of them.
@@ -115,15 +115,14 @@ fn the_first_read_of_a_series_takes_a_fraction_of_many_long_keys() {
         Arc::new(StringArray::from_iter_values(keys.iter().flat_map(|key| [key; 32]))),
         Arc::new(TimestampMicrosecondArray::from_iter_values((0..256_000).map(|row| row % 32))),
     ];
-    let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
-    let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap();
+    let rows = with_ids(arrays);
     let ids = vec![ColumnId(1), ColumnId(2)];
     let layout = ChunkLayout { table: TableId(1), sort: ids.clone(), time: Some(ColumnId(2)), keys: Vec::new() };
     let sealed =
         SegmentRows { batches: vec![(same_seq(CommitSeq(5), rows.num_rows()), rows.clone())], ids, time: None };
     vfs.create_dir(dir).unwrap();
     let (record, _) = write_in(
-        Destination { window: Some(WindowPlace { number: 1, position: 0 }), is_shared: false },
+        Destination { window: Some(WindowPlace { number: 1, position: 0 }), ..Destination::default() },
         &vfs,
         dir,
         CHUNK,
@@ -248,8 +247,7 @@ fn a_span_of_time_is_found_in_each_long_series() {
             Arc::new(Int32Array::from_iter_values(rows.iter().map(|row| (row / LENGTH) as i32))),
             Arc::new(TimestampMicrosecondArray::from_iter_values(rows.iter().map(|row| time(*row)))),
         ];
-        let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
-        RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+        with_ids(arrays)
     };
     let (whole, files) = (table(&all.clone().collect::<Vec<_>>()), roomy());
     let segment = closed(&vfs, &whole);
@@ -267,5 +265,141 @@ fn a_span_of_time_is_found_in_each_long_series() {
         assert_eq!(concat_batches(&batches[0].schema(), &batches).unwrap().columns(), expected.columns());
         // A filter would give a batch for each page.
         assert!(length > 9 || batches.len() <= all.end as usize / ROW_GROUP_ROWS + 1, "{} batches", batches.len());
+    }
+}
+
+/// Columns: 1 the name of a short series, 2 time, and one of each kind of value, of which a row has at most one.
+fn narrow_rows(dice: &Dice, count: usize) -> RecordBatch {
+    let kinds = Vec::from_iter((0..count).map(|_| (dice.below(12_usize), dice.below(1 << 30) as i64)));
+    let cells = |kind: usize| kinds.iter().map(move |(own, value)| (*own == kind).then_some(*value));
+    let arrays: Vec<ArrayRef> = vec![
+        Arc::new(StringArray::from_iter_values((0..count).map(|row| format!("device {:05}", row / 10)))),
+        Arc::new(TimestampMicrosecondArray::from_iter_values((0..count).map(|row| row as i64))),
+        Arc::new(BooleanArray::from_iter(cells(0).map(|cell| Some(cell? % 2 == 0)))),
+        Arc::new(Int64Array::from_iter(cells(1))),
+        Arc::new(Float64Array::from_iter(cells(2).map(|cell| Some((cell? as f64).sqrt())))),
+        Arc::new(StringArray::from_iter(cells(3).map(|cell| Some(format!("state {}", cell? % 20))))),
+        Arc::new(StringArray::from_iter(cells(4).map(|cell| Some(format!("{:x}", cell?))))),
+        Arc::new(BinaryArray::from_iter(cells(5).map(|cell| Some((cell? % 50).to_le_bytes())))),
+    ];
+    with_ids(arrays)
+}
+
+fn with_ids(arrays: Vec<ArrayRef>) -> RecordBatch {
+    let fields = arrays.iter().zip(1..).map(|(array, id)| field(id, array.data_type())).collect::<Vec<_>>();
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays).unwrap()
+}
+
+#[test]
+fn a_short_series_of_a_narrow_table_decodes_no_page_once_that_was_read_twice() {
+    let (vfs, files, rows) = (SimVfs::new(1), roomy(), narrow_rows(&Dice::new(3), 2 * PAGE_ROWS));
+    let segment = closed(&vfs, &rows);
+    // All of these lie in the first page of each column.
+    for device in [700, 3, 0, 411, 818] {
+        let key = Scalar::Text(format!("device {device:05}"));
+        let (found, _) = scan_key(&vfs, &files, &segment, &rows, Some(key)).unwrap();
+        assert_eq!(found.columns(), rows.slice(device * 10, 10).columns(), "device {device}");
+    }
+    let open = segment.open(&vfs, &files, &ScanTally::default()).unwrap();
+    for leaf in 0..rows.num_columns() {
+        use page_cache::CachedPage::{Encoded, ReadOnce};
+        let offset = open.parquet().row_group(0).column(leaf).data_page_offset();
+        assert!(!matches!(open.pages.as_ref().unwrap().get(offset).unwrap(), ReadOnce(..) | Encoded(..)), "{leaf}");
+    }
+    for _ in 0..3 {
+        assert!(scan(&vfs, &files, &segment, &rows, None).unwrap().0.columns() == rows.columns());
+    }
+}
+
+#[test]
+fn scattered_rows_come_back_from_each_form_of_their_pages() {
+    let (vfs, dice) = (SimVfs::new(1), Dice::new(7));
+    let rows = narrow_rows(&dice, 2 * PAGE_ROWS + 100);
+    let record = closed(&vfs, &rows).record.clone();
+    for one_in in [2, 30, 2000] {
+        let (files, segment) = (roomy(), Segment::new(record.clone(), Path::new("d"), CHUNK));
+        let open = segment.open(&vfs, &files, &ScanTally::default()).unwrap();
+        for round in 0..3 {
+            let positions = Vec::from_iter((0..rows.num_rows() as u32).filter(|_| dice.one_in(one_in)));
+            let found = batches_at(&open, &rows, Selection::at(positions.iter().copied()));
+            let expected = take_record_batch(&rows, &UInt32Array::from(positions)).unwrap();
+            let is_same = concat_batches(rows.schema_ref(), &found).unwrap().columns() == expected.columns();
+            assert!(is_same, "one in {one_in}, round {round}");
+        }
+    }
+}
+
+/// The batches of these rows, with all columns of `like`.
+fn batches_at(open: &Arc<OpenSegment>, like: &RecordBatch, rows: Selection) -> Vec<RecordBatch> {
+    let (view, projection) = (PartView::whole(CHUNK, Part::segment(1)), projection_of(like));
+    let scan =
+        SegmentScan::of(Arc::clone(open), view, projection, &[], rows, CommitSeq::MAX, PAGE_ROWS, Arc::default());
+    scan.unwrap().collect::<Result<_>>().unwrap()
+}
+
+/// Columns: 1 and 2 ascending numbers, 3 the values.
+fn numbered(values: ArrayRef) -> RecordBatch {
+    let numbers = || 0..values.len() as i64;
+    let ids = Arc::new(Int64Array::from_iter_values(numbers()));
+    let times = Arc::new(TimestampMicrosecondArray::from_iter_values(numbers()));
+    with_ids(vec![ids, times, values])
+}
+
+#[test]
+fn the_first_read_of_a_few_rows_decodes_only_those() {
+    let (dice, all) = (Dice::new(5), || 0..PAGE_ROWS);
+    let columns: [ArrayRef; 2] = [
+        Arc::new(Float64Array::from_iter_values(all().map(|_| (dice.roll() as f64).sqrt()))),
+        Arc::new(StringArray::from_iter_values(all().map(|_| format!("{:x}", dice.roll())))),
+    ];
+    for values in columns {
+        let (vfs, files, rows) = (SimVfs::new(1), roomy(), numbered(values));
+        let open = closed(&vfs, &rows).open(&vfs, &files, &ScanTally::default()).unwrap();
+        let found = batches_at(&open, &rows, Selection::at(6000..6010));
+        assert_eq!(found[0].columns(), rows.slice(6000, 10).columns());
+        assert!(found[0].column(2).get_buffer_memory_size() < 512, "{}", found[0].column(2).get_buffer_memory_size());
+    }
+}
+
+#[test]
+fn each_scan_of_vectors_gets_the_bytes_that_the_cache_has() {
+    let dice = Dice::new(6);
+    let vectors = (0..2500).map(|_| Vec::from_iter((0..192).flat_map(|_| dice.roll().to_le_bytes())));
+    let (vfs, files, rows) = (SimVfs::new(1), roomy(), numbered(Arc::new(BinaryArray::from_iter_values(vectors))));
+    let open = closed(&vfs, &rows).open(&vfs, &files, &ScanTally::default()).unwrap();
+    // The scans are alive together, so copies would lie in different places.
+    let scans = [(); 2].map(|()| batches_at(&open, &rows, Selection::at(0..2500)));
+    assert!(concat_batches(rows.schema_ref(), &scans[1]).unwrap().columns() == rows.columns());
+    let [first, second] = scans.each_ref().map(|batches| {
+        Vec::from_iter(batches.iter().map(|batch| batch.column(2).as_binary::<i32>().value(0).as_ptr()))
+    });
+    assert!(first.len() > 2 && first == second, "{first:?} and {second:?}");
+}
+
+#[test]
+fn byte_strings_come_back_from_any_row_in_each_form_of_their_pages() {
+    // The length of the shared prefix, the number of distinct values, and the NULLs among a hundred rows. The last kind of page
+    // is too large to be decoded at once.
+    let kinds =
+        [(0, u64::MAX, 0), (200, u64::MAX, 30), (900, u64::MAX, 80), (5, 7, 10), (5, 7, 100), (2500, u64::MAX, 0)];
+    for (seed, (prefix_bytes, distinct_count, nulls_percent)) in (0..).zip(kinds) {
+        let (dice, count) = (Dice::new(seed), 12_000_u32);
+        let value =
+            |number: u64| [vec![b'p'; prefix_bytes], number.to_le_bytes().repeat(number as usize % 40)].concat();
+        let values =
+            (0..count).map(|_| (dice.below(100_u32) >= nulls_percent).then(|| value(dice.roll() % distinct_count)));
+        let (vfs, files, rows) = (SimVfs::new(1), roomy(), numbered(Arc::new(BinaryArray::from_iter(values))));
+        let record = closed(&vfs, &rows).record.clone();
+        for length in [1, 50, count] {
+            let open = Segment::new(record.clone(), Path::new("d"), CHUNK);
+            let open = open.open(&vfs, &files, &ScanTally::default()).unwrap();
+            let start = dice.below(count - length + 1);
+            for round in 0..3 {
+                let found = batches_at(&open, &rows, Selection::at(start..start + length));
+                let expected = rows.slice(start as usize, length as usize);
+                let is_same = concat_batches(rows.schema_ref(), &found).unwrap().columns() == expected.columns();
+                assert!(is_same, "seed {seed}, {length} rows from {start}, round {round}");
+            }
+        }
     }
 }

@@ -146,8 +146,13 @@ impl BestFirst {
             series_max: NEAREST_SERIES_MAX.min(rows.rows_count() / (2 * NEAREST_ROWS as usize)),
             is_cached: self.template.is_cached(),
         };
-        let has_type = part.segment.field(search.time).is_some_and(|field| *field.data_type() == self.ty);
-        if has_type { search.split(&part.segment, rows, &self.template.tally) } else { Ok(None) }
+        let has_type = || part.segment.field(search.time).is_some_and(|field| *field.data_type() == self.ty);
+        // Few rows are not worth the directory of series.
+        if search.series_max > 0 && has_type() {
+            search.split(&part.segment, rows, &self.template.tally)
+        } else {
+            Ok(None)
+        }
     }
 
     /// None of the rows is better than `best`.
