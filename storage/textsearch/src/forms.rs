@@ -2,6 +2,7 @@
 
 use crate::tokens::is_space;
 use proto::{Error, Result, SqlState};
+use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 pub(crate) const LEXEME_BYTES_MAX: usize = 2047;
@@ -58,6 +59,18 @@ impl<'a> TextReader<'a> {
         let taken;
         (taken, self.rest) = self.rest.split_at(self.rest.len() - self.rest.trim_start_matches(belongs).len());
         taken
+    }
+
+    /// A word of a vector. It is borrowed if it stands in quotes and has no escapes, as nearly all stored ones do.
+    pub fn lexeme(&mut self) -> Result<Cow<'a, str>> {
+        if let Some(quoted) = self.rest.strip_prefix('\'')
+            && let Some(end @ 1..) = quoted.bytes().position(|byte| matches!(byte, b'\'' | b'\\'))
+            && let Some(rest) = quoted[end..].strip_prefix('\'').filter(|rest| !rest.starts_with('\''))
+        {
+            self.rest = rest;
+            return Ok(Cow::Borrowed(&quoted[..end]));
+        }
+        self.word("").map(Cow::Owned)
     }
 
     /// A word in quotes, or one up to a space, a colon or one of the `operators`.

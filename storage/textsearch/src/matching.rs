@@ -29,10 +29,6 @@ impl Document for [(Occurrence, &str)] {
 }
 
 impl Query {
-    pub fn matches(&self, vector: &Vector) -> bool {
-        self.holds_for(vector)
-    }
-
     pub(crate) fn holds_for(&self, document: &(impl Document + ?Sized)) -> bool {
         self.root.as_ref().is_some_and(|root| holds(root, document))
     }

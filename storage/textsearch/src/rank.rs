@@ -1,6 +1,7 @@
 //! How well a document fits a query. Each step has the precision that it has in PostgreSQL, so that ties are the same.
 
-use crate::query::{Node, Operator, Query, Term};
+use crate::hits::Hits;
+use crate::query::{Node, Operator, Term};
 use crate::vector::{Occurrence, POSITION_MAX, Vector, Weight};
 use proto::budget::allowance;
 use proto::{Error, Result, SqlState};
@@ -36,18 +37,19 @@ impl Weights {
 }
 
 /// `ts_rank`. The bits of `normalization` say by what the rank is divided.
-pub fn frequency_rank(weights: &Weights, vector: &Vector, query: &Query, normalization: i32) -> f32 {
+pub fn frequency_rank(weights: &Weights, document: &Hits, normalization: i32) -> f32 {
+    let Hits { query, vector, .. } = document;
     let mut terms = query.terms().collect::<Vec<_>>();
     terms.sort_by_key(|term| &term.lexeme);
     terms.dedup_by_key(|term| &term.lexeme);
     let rank = match query.root {
-        _ if terms.is_empty() || vector.words_count() == 0 => return 0.0,
+        _ if terms.is_empty() || document.words_count == 0 => return 0.0,
         Some(Node::Both(Operator::And | Operator::FollowedBy(_), _)) if terms.len() > 1 => {
             proximity(weights, vector, &terms)
         }
         _ => frequency(weights, vector, &terms),
     };
-    let rank = divisors(vector, normalization, LN_2, 1.0).fold(rank, |rank, by| (f64::from(rank) / by) as f32);
+    let rank = divisors(document, normalization, LN_2, 1.0).fold(rank, |rank, by| (f64::from(rank) / by) as f32);
     if normalization & 32 == 0 { rank } else { rank / (rank + 1.0) }
 }
 
@@ -91,7 +93,8 @@ fn proximity(weights: &Weights, vector: &Vector, terms: &[&Term]) -> f32 {
 
 /// `ts_rank_cd`. A cover is a shortest passage that satisfies the query. It scores the harmonic mean of its weights, divided by
 /// one more than the number of other words in it.
-pub fn cover_density_rank(weights: &Weights, vector: &Vector, query: &Query, normalization: i32) -> f32 {
+pub fn cover_density_rank(weights: &Weights, document: &Hits, normalization: i32) -> f32 {
+    let Hits { query, vector, .. } = document;
     let mut hits = BTreeSet::new();
     for term in query.terms() {
         for (lexeme, all) in term.entries_in(vector) {
@@ -115,13 +118,13 @@ pub fn cover_density_rank(weights: &Weights, vector: &Vector, query: &Query, nor
     }
     let closeness = middles.windows(2).filter(|it| it[1] > it[0]).map(|it| 1.0 / (it[1] - it[0])).sum::<f64>();
     let spacing = if closeness > 0.0 { middles.len() as f64 / closeness } else { 1.0 };
-    let rank = divisors(vector, normalization, 1.0, spacing).fold(rank, |rank, by| rank / by);
+    let rank = divisors(document, normalization, 1.0, spacing).fold(rank, |rank, by| rank / by);
     (if normalization & 32 == 0 { rank } else { rank / (rank + 1.0) }) as f32
 }
 
 /// Those that the five lowest bits ask for. The two ranks take the logarithm of the length to different bases.
-fn divisors(vector: &Vector, normalization: i32, ln_of_base: f64, spacing: f64) -> impl Iterator<Item = f64> {
-    let (words, lexemes) = (vector.words_count() as f64, vector.lexemes().len() as f64);
+fn divisors(document: &Hits, normalization: i32, ln_of_base: f64, spacing: f64) -> impl Iterator<Item = f64> {
+    let (words, lexemes) = (document.words_count as f64, document.lexemes_count as f64);
     let all = [(words + 1.0).ln() / ln_of_base, words, spacing, lexemes, (lexemes + 1.0).ln() / LN_2];
     all.into_iter().zip(0..).filter(move |(_, bit)| normalization >> bit & 1 == 1).map(|(divisor, _)| divisor)
 }

@@ -93,11 +93,8 @@ impl Vector {
     pub fn parse(text: &str) -> Result<Vector> {
         let (mut vector, mut reader) = (Vector::default(), TextReader::new("tsvector", text));
         while reader.peek().is_some() {
-            let (lexeme, mut occurrences) = (reader.word("")?, Vec::new());
-            while reader.take(if occurrences.is_empty() { ':' } else { ',' }) {
-                occurrences.push(read_occurrence(&mut reader)?);
-            }
-            vector.add(&lexeme, occurrences)?;
+            let lexeme = reader.lexeme()?;
+            vector.add(&lexeme, read_occurrences(&mut reader)?)?;
         }
         Ok(vector)
     }
@@ -160,11 +157,6 @@ impl Vector {
         Ok(rest)
     }
 
-    /// A stripped lexeme counts once.
-    pub(crate) fn words_count(&self) -> usize {
-        self.entries.values().map(|all| all.len().max(1)).sum()
-    }
-
     pub(crate) fn entries_from(&self, first: &str) -> impl Iterator<Item = (&str, &[Occurrence])> {
         let entries = self.entries.range::<str, _>((Bound::Included(first), Bound::Unbounded));
         entries.map(|(lexeme, all)| (lexeme.as_str(), all.as_slice()))
@@ -190,6 +182,15 @@ impl Vector {
         }
         Ok(())
     }
+}
+
+/// Those that follow a lexeme.
+pub(crate) fn read_occurrences(reader: &mut TextReader) -> Result<Vec<Occurrence>> {
+    let mut occurrences = Vec::new();
+    while reader.take(if occurrences.is_empty() { ':' } else { ',' }) {
+        occurrences.push(read_occurrence(reader)?);
+    }
+    Ok(occurrences)
 }
 
 fn read_occurrence(reader: &mut TextReader) -> Result<Occurrence> {

@@ -10,7 +10,7 @@ use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use textsearch::{
-    Configuration, HeadlineOptions, Operator, Query, Vector, Weight, Weights, cover_density_rank, frequency_rank,
+    Configuration, HeadlineOptions, Hits, Operator, Query, Vector, Weight, Weights, cover_density_rank, frequency_rank,
     headline,
 };
 use types::pg_type::text_search::{configuration_oid, configuration_text};
@@ -80,18 +80,19 @@ fn of_queries() -> Vec<Function> {
 
 fn of_matches() -> Vec<Function> {
     vec![
-        by_row!("ts_match", |vector: Vector, query: Query| -> bool { query.matches(vector) }).operator("@@"),
-        by_row!("ts_rank", |vector: Vector, query: Query, bits: i32| -> f32 {
-            frequency_rank(&Weights::USUAL, vector, query, *bits)
+        by_row!("ts_match", |vector: String, query: Query| -> bool { Hits::of(vector, query)?.is_match() })
+            .operator("@@"),
+        by_row!("ts_rank", |vector: String, query: Query, bits: i32| -> f32 {
+            frequency_rank(&Weights::USUAL, &Hits::of(vector, query)?, *bits)
         }),
-        by_row!("weighted_ts_rank", |weights: Vec<f32>, vector: Vector, query: Query, bits: i32| -> f32 {
-            frequency_rank(&Weights::new(weights)?, vector, query, *bits)
+        by_row!("weighted_ts_rank", |weights: Vec<f32>, vector: String, query: Query, bits: i32| -> f32 {
+            frequency_rank(&Weights::new(weights)?, &Hits::of(vector, query)?, *bits)
         }),
-        by_row!("ts_rank_cd", |vector: Vector, query: Query, bits: i32| -> f32 {
-            cover_density_rank(&Weights::USUAL, vector, query, *bits)
+        by_row!("ts_rank_cd", |vector: String, query: Query, bits: i32| -> f32 {
+            cover_density_rank(&Weights::USUAL, &Hits::of(vector, query)?, *bits)
         }),
-        by_row!("weighted_ts_rank_cd", |weights: Vec<f32>, vector: Vector, query: Query, bits: i32| -> f32 {
-            cover_density_rank(&Weights::new(weights)?, vector, query, *bits)
+        by_row!("weighted_ts_rank_cd", |weights: Vec<f32>, vector: String, query: Query, bits: i32| -> f32 {
+            cover_density_rank(&Weights::new(weights)?, &Hits::of(vector, query)?, *bits)
         }),
         by_row!("ts_headline", |by: Configuration, text: String, query: Query, options: HeadlineOptions| -> String {
             headline(*by, text, query, options)
