@@ -2,7 +2,7 @@
 //!
 //! `wkt`, `wkb` and `geojson` read and write a [`Shape`], and `modifier` fits it to a column. `construct` makes shapes out of others.
 //! A `geometry` is measured by `plane` and compared by `relate`, and a `geography` by `sphere`. `srid` has the coordinate systems.
-//! `validity` tells whether a shape is valid, and `effort` bounds the calls of the library `geo`.
+//! `validity` tells whether a shape is valid, and `effort` bounds the calls of the library `geo`. `cells` makes the keys of an index.
 //!
 //! Invariants
 //! - Little-endian EWKB is the stored form, and two shapes are equal if their bytes are.
@@ -10,6 +10,7 @@
 //! - A shape may be invalid: as in PostGIS, only WKT must have closed rings. No shape makes a function panic.
 
 mod bounds;
+pub mod cells;
 pub mod construct;
 mod contact;
 mod digits;
