@@ -1,6 +1,7 @@
-//! The types of PostGIS and pgvector: their functions beside the `reference`, their `joins`, their `limits`, and the `transfers`
-//! into and out of a cluster. The scripts `postgis_*.slt` have the fixed answers.
+//! The types of PostGIS and pgvector: their functions beside the `reference`, their `indexes`, their `joins`, their `limits`, and the
+//! `transfers` into and out of a cluster. The scripts `postgis_*.slt` have the fixed answers.
 
+mod indexes;
 mod joins;
 mod limits;
 mod reference;

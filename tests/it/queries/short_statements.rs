@@ -385,3 +385,30 @@ async fn a_plan_for_one_outer_row_is_not_kept_for_many() {
     let (for_one, for_all) = (fewest_allocations(100).await, fewest_allocations(1).await);
     assert!(for_all < 4 * for_one, "{for_all} allocations for all rows, and {for_one} for one");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_further_segment_with_a_few_rows_keeps_its_budget_of_allocations() {
+    let (_cluster, session, port) = started().await;
+    // Each of the ten chunks has 20 rows of a series, and each row has one of the five values.
+    let table = "CREATE TABLE telemetry (device text, key integer, time integer NOT NULL, flag boolean, state text, count bigint,
+            value float8, note text);
+        SELECT create_hypertable('telemetry', 'time', chunk_time_interval => 10000);
+        ALTER TABLE telemetry SET (timescaledb.compress, timescaledb.compress_segmentby = 'device, key');
+        INSERT INTO telemetry SELECT 'device ' || n % 50, n % 5, n * 10, CASE n % 5 WHEN 0 THEN n % 3 = 0 END,
+            CASE n % 5 WHEN 1 THEN 's' || n % 7 END, CASE n % 5 WHEN 2 THEN n END, CASE n % 5 WHEN 3 THEN sqrt(n) END,
+            CASE n % 5 WHEN 4 THEN md5(n::text) END FROM generate_series(0, 9999) n;
+        SELECT compress_chunk(chunk) FROM show_chunks('telemetry') chunk";
+    session.run(table).await;
+    for (order, budget) in [("", 226), ("ORDER BY time DESC LIMIT 500", 400)] {
+        let sql = format!("SELECT * FROM telemetry WHERE device = 'device 7' AND key = 2 AND time < $1 {order}");
+        let (statement, mut least) = (session.client.prepare(&sql).await.unwrap(), [u64::MAX; 2]);
+        for round in 0..4 * FIRST_RUNS as usize {
+            let (side, before) = (round % 2, port.allocations());
+            let chunks_count = [2, 10_i32][side];
+            let rows_count = session.client.execute(&statement, &[&(chunks_count * 10_000)]).await.unwrap();
+            least[side] = least[side].min(port.allocations() - before);
+            assert_eq!(rows_count, 20 * chunks_count as u64);
+        }
+        assert!(least[1] <= least[0] + 8 * budget, "{sql}: {least:?} allocations");
+    }
+}
