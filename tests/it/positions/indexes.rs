@@ -43,7 +43,7 @@ const CONDITIONS: [&str; 15] = [
 const CASES_COUNT: usize = 80;
 
 async fn skips_rows(session: &Session, sql: &str) -> bool {
-    session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("by index")
+    session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("by indexes")
 }
 
 fn filled(condition: &str, values: [&str; 3]) -> String {
