@@ -21,7 +21,7 @@ mod vector;
 pub use configuration::Configuration;
 pub use headline::{HeadlineOptions, headline};
 pub use hits::Hits;
-pub use query::{Operator, Query};
+pub use query::{Operator, Query, Requirement};
 pub use rank::{Weights, cover_density_rank, frequency_rank};
 pub use tokens::{Kind, Token, tokens};
 pub use vector::{Vector, Weight};

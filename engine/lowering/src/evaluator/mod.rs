@@ -164,6 +164,11 @@ impl Ready {
         self.exprs.iter().all(|(expr, _)| holds(expr, &self.schema))
     }
 
+    /// The expressions, and the inputs that they read in the order in which those were given.
+    pub fn into_parts(self) -> (Vec<Arc<dyn PhysicalExpr>>, SchemaRef) {
+        (self.exprs.into_iter().map(|(expr, _)| expr).collect(), self.schema)
+    }
+
     /// `input` gives the values of the input at a position.
     pub fn evaluate(&self, input: impl Fn(usize) -> Result<ArrayRef>, rows_count: usize) -> Result<Vec<ArrayRef>> {
         if rows_count == 0 {

@@ -10,18 +10,19 @@ use exec::fragment::shuffled_rows::ShuffledRows;
 use semantics::plans::class::{Classified, Property};
 use std::fmt;
 
-/// What an operator is called: `name (detail) on relation`.
+/// What an operator is called: `name (detail) using indexes on relation`.
 #[derive(Debug, Clone)]
 pub struct Title {
     pub(crate) name: String,
     /// What the detail tells, for formats in which everything has a name.
     pub(crate) detail: Option<(&'static str, String)>,
+    pub(crate) indexes: Vec<String>,
     pub(crate) relation: Option<String>,
 }
 
 impl Title {
     pub fn new(name: impl Into<String>) -> Title {
-        Title { name: name.into(), detail: None, relation: None }
+        Title { name: name.into(), detail: None, indexes: Vec::new(), relation: None }
     }
 
     pub fn on(self, relation: impl Into<String>) -> Title {
@@ -30,6 +31,11 @@ impl Title {
 
     pub(crate) fn with(self, what: &'static str, detail: impl Into<String>) -> Title {
         Title { detail: Some((what, detail.into())), ..self }
+    }
+
+    /// For a scan. It stays as it is if there are none.
+    pub(crate) fn using(self, indexes: Vec<String>) -> Title {
+        if indexes.is_empty() { self } else { Title { name: "Index Scan".to_owned(), indexes, ..self } }
     }
 
     pub(crate) fn of_join(method: &str, kind: JoinType) -> Title {
@@ -47,6 +53,9 @@ impl fmt::Display for Title {
         f.write_str(&self.name)?;
         if let Some((_, detail)) = &self.detail {
             write!(f, " ({detail})")?;
+        }
+        if !self.indexes.is_empty() {
+            write!(f, " using {}", self.indexes.join(", "))?;
         }
         self.relation.as_ref().map_or(Ok(()), |relation| write!(f, " on {relation}"))
     }

@@ -6,10 +6,12 @@ use crate::fragment::comparisons::{has_subquery, of_subquery};
 use crate::fragment::estimate::{FEW_KEYS, KEY_ROWS, equal_range};
 use crate::fragment::scan::{ChunkScan, FirstBuckets, leaves_declare_no_hash};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::indexes::{Indexes, Inputs, Recipe};
 use crate::operators::best_first::{BestFirstQueue, Bound, ranked_chunks};
 use crate::operators::{self, SortBound, coded_type, stretches, with_schema};
 use crate::parameter::Values;
 use crate::parameter::rows::RowsSlot;
+use crate::scan_start::{candidate_chunks, indexes_of, scan_columns};
 use crate::shuffle::{FetchExec, Sources};
 use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
@@ -83,7 +85,7 @@ pub fn bind(
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
-    operators::on_node(bound, request.takes_dictionaries, request.shortcuts)
+    operators::on_node(bound, &values, request.takes_dictionaries, request.shortcuts)
 }
 
 /// A selector of PromQL without its filter's operator. A plan with literals keeps that, because EXPLAIN may show its metrics.
@@ -102,38 +104,6 @@ fn selector(
     Some(series.over(Arc::new(scan), task, Some(filter)))
 }
 
-pub(crate) fn scan_columns(scan: &ChunkScan) -> Result<Vec<ScanColumn>> {
-    let columns = scan.columns.iter().zip(scan.fields()).map(|(column, field)| {
-        let missing = (!column.missing.is_null()).then(|| column.missing.to_array()).transpose()?;
-        Ok(ScanColumn { id: column.id, field, missing })
-    });
-    columns.collect()
-}
-
-/// The chunks of a scan that are worth opening, for last points from the nearest on. `tally` learns of all.
-pub(crate) fn candidate_chunks(
-    scan: &ScanChunks,
-    columns: &[ScanColumn],
-    last_point: Option<&LastPoint>,
-    request: &FragmentRequest,
-    store: &dyn ChunkStore,
-    tally: &ScanTally,
-) -> Vec<ReplicaId> {
-    tally.chunks_wanted.add(scan.chunks.len());
-    let (mut chunks, snapshot) = (scan.chunks.clone(), scan.as_of.unwrap_or(request.snapshot));
-    if chunks.len() > 1 && !scan.predicates.is_empty() && scan.window.is_none() && !addresses(columns) {
-        let txn = request.txn.filter(|_| scan.as_of.is_none()).map(|own| own.txn);
-        chunks.retain(|chunk| !store.rules_out(*chunk, &scan.predicates, snapshot, txn, tally));
-    }
-    if let Some(wanted) = last_point {
-        chunks.sort_by_cached_key(|chunk| {
-            let bounds = store.time_bounds(*chunk, wanted.time, snapshot, None);
-            bounds.map(|(min, max)| if wanted.earliest { min } else { !max })
-        });
-    }
-    chunks
-}
-
 pub(crate) struct BoundScan {
     store: Arc<dyn ChunkStore>,
     clock: Arc<dyn Clock>,
@@ -142,6 +112,7 @@ pub(crate) struct BoundScan {
     table_oids: Arc<[(ReplicaId, u32)]>,
     node_number: u32,
     predicates: Vec<ColumnPredicate>,
+    indexes: Arc<Indexes>,
     /// The condition of the filter above and its columns, if it gives further predicates once subqueries have run.
     awaited: Option<(Arc<dyn PhysicalExpr>, SchemaRef)>,
     /// Further predicates, from a join above.
@@ -175,6 +146,7 @@ impl BoundScan {
         let (columns, tally) = (scan_columns(scan)?, Arc::<ScanTally>::default());
         let candidates = candidate_chunks(chunks, &columns, scan.last_point.as_ref(), request, store.as_ref(), &tally);
         Ok(BoundScan {
+            indexes: Arc::new(indexes_of(scan, &candidates, store.as_ref())),
             store,
             admission: None,
             columns,
@@ -256,12 +228,38 @@ impl BoundScan {
         if self.last_point.as_ref().is_some_and(|last| last.time != column.id || last.earliest == order.descending) {
             return None;
         }
-        let (bound, txn) = (MovingBound::new(column.id, order, keeps_ties), self.txn.map(|own| own.txn));
+        let (mut bound, txn) = (MovingBound::new(column.id, order, keeps_ties), self.txn.map(|own| own.txn));
+        bound.rows_count = sort.as_ref().map_or(1, |sort| sort.rows_count);
         let times =
             |chunk| column.may_be_time().then(|| self.store.time_bounds(chunk, column.id, self.oldest(), txn))?;
         let chunks = ranked_chunks(&self.chunks, &bound, times);
         let queue = BestFirstQueue::new(Bound::new(bound, &self.predicates), sort, chunks);
         Some(BoundScan { best_first: Some(Arc::new(queue)), ..self.again() })
+    }
+
+    /// As [`Indexes::ordering`]. `value` reads its columns.
+    pub(crate) fn ordering(&self, value: &Arc<dyn PhysicalExpr>, by_itself: bool) -> Option<&Arc<Recipe>> {
+        self.indexes.ordering(value, self.inputs(), by_itself)
+    }
+
+    /// As [`BoundScan::best_first`], in the order of the values that an index has computed.
+    pub(crate) fn best_first_by(
+        &self,
+        recipe: &Arc<Recipe>,
+        order: SortOptions,
+        keeps_ties: bool,
+        sort: SortBound,
+    ) -> Option<BoundScan> {
+        (self.limit.is_none() && self.best_first.is_none()).then_some(())?;
+        let mut bound = MovingBound::of_part(recipe.part.clone(), order, keeps_ties || recipe.is_collated());
+        bound.rows_count = sort.rows_count;
+        let chunks = ranked_chunks(&self.chunks, &bound, |_| None);
+        let queue = BestFirstQueue::new(Bound::computed(bound, Arc::clone(recipe)), Some(sort), chunks);
+        Some(BoundScan { best_first: Some(Arc::new(queue)), ..self.again() })
+    }
+
+    fn inputs(&self) -> Inputs<'_> {
+        Inputs { columns: &self.columns, schema: self.properties.eq_properties.schema() }
     }
 
     pub(crate) fn bound(&self) -> Option<Bound> {
@@ -273,7 +271,7 @@ impl BoundScan {
         let awaits =
             self.last_point.is_none() && self.shortcuts.allows(Shortcut::RuntimeFilters) && has_subquery(condition);
         let more = self.shortcuts.attempt(Shortcut::ScanPredicates, || {
-            let more = operators::scan_predicates(condition, &self.columns, &self.predicates);
+            let more = operators::scan_predicates(condition, self.inputs(), &self.predicates, &self.indexes);
             (self.limit.is_none() && (awaits || !more.is_empty())).then_some(more)
         })?;
         let mut scan = self.again();
@@ -297,6 +295,7 @@ impl BoundScan {
             let found = split_conjunction(condition).into_iter().filter_map(|term| of_subquery(term, schema));
             let found = found.map(|(at, kind)| ColumnPredicate { column: self.columns[at].id, kind });
             all.extend(found.filter(|predicate| !self.predicates.contains(predicate)));
+            all.extend(self.indexes.predicate(condition, Inputs { columns: &self.columns, schema }, &all));
         }
         all
     }
@@ -329,6 +328,7 @@ impl BoundScan {
             columns: self.columns.clone(),
             table_oids: Arc::clone(&self.table_oids),
             predicates: self.predicates.clone(),
+            indexes: Arc::clone(&self.indexes),
             last_point: self.last_point.clone(),
             best_first: self.best_first.clone(),
             awaited: self.awaited.clone(),

@@ -4,8 +4,8 @@ use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::datatypes::Field;
 use proto::bucket::Fetch;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, Error, LastPoint, MovingBound, OwnChanges, Portion, QueryId, ReplicaId,
-    Result, ScanTally, ScanWindow, SharedScan, TxnId,
+    ColumnId, ColumnPredicate, CommitSeq, Error, IndexKey, LastPoint, MovingBound, OwnChanges, Portion, QueryId,
+    ReplicaId, Result, ScanTally, ScanWindow, SharedScan, TxnId,
 };
 use std::sync::Arc;
 
@@ -115,6 +115,11 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// About how many rows the chunk has, or 0 if that is not known. Does not wait for the disk.
     fn stored_rows(&self, _chunk: ReplicaId) -> usize {
         0
+    }
+
+    /// Those of the indexes that any of the chunks has, or is about to get. Does not wait for the disk.
+    fn index_keys(&self, _chunks: &[ReplicaId]) -> Vec<IndexKey> {
+        Vec::new()
     }
 
     /// Whether reading the chunk may need the bucket, so that it pays to open it early.

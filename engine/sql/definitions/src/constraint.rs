@@ -157,7 +157,7 @@ pub struct IndexDef {
     pub has_equal_nulls: bool,
 }
 
-/// The order and the collation of an index's item. Segments always ascend, so only the system catalogs read them.
+/// The order and the collation of an index's item. An index is read in both directions, so only the system catalogs read the order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sorting {
     /// That of the item's COLLATE clause, unless the item had it anyway.

@@ -3,7 +3,8 @@
 //! `table` has columns and keys, `hypertable` the dimensions, and `computed_key` the unique indexes that are partial or over expressions.
 //! `constraint` has the kinds of constraints, and `demand` all that a table asks of its writers.
 //! `partition` has declarative partitioning, and `trigger` has triggers. `index_keys` says what the nodes build for an index,
-//! and `index_collations` finds the collations of its items. `layout` chooses the sort order. `measurement` recognizes the tables of line protocol.
+//! `index_recipe` how they compute it, and `index_collations` finds the collations of its items.
+//! `layout` chooses the sort order. `measurement` recognizes the tables of line protocol.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement, and `cache`
 //! says which of them a cached plan depends on. `chunk_index` finds the chunks of a table, `table_chunks` hands them to a
@@ -30,6 +31,7 @@ mod folded_key;
 mod hypertable;
 mod index_collations;
 mod index_keys;
+mod index_recipe;
 mod layout;
 pub mod measurement;
 pub mod partition;
@@ -55,6 +57,7 @@ pub use date_parsing::DateParsingContext;
 pub use default_names::free_name;
 pub use demand::Demand;
 pub use hypertable::{Compression, Dimension, DimensionKind, Hypertable, Ordering, SpaceDimension};
+pub use index_recipe::{IndexRecipe, RecipeForm};
 pub use publishing::{Membership, Publishing, ReplicaIdentity};
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use shared::{SharedMap, SharedSet};

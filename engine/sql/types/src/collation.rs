@@ -118,6 +118,13 @@ impl Collator {
         Ok(key + text)
     }
 
+    /// The weights in a key. They sort as keys do, but texts that differ may have the same. `None` for what is no key.
+    pub fn weights_of(key: &str) -> Option<Vec<u8>> {
+        let digit = |digit: &u8| char::from(*digit).to_digit(16).filter(|_| !digit.is_ascii_uppercase());
+        let pairs = key.split(END_OF_WEIGHTS).next()?.as_bytes().chunks(2);
+        pairs.map(|pair| u8::try_from(digit(&pair[0])? * 16 + digit(pair.get(1)?)?).ok()).collect()
+    }
+
     /// The text of which a key was made.
     pub fn text_of(key: &str) -> &str {
         key.split_once(END_OF_WEIGHTS).map_or("", |(_, text)| text)

@@ -12,8 +12,6 @@ use std::fmt;
 const DEPTH_MAX: usize = 1000;
 const NODES_MAX: usize = 32_767;
 const DISTANCE_MAX: u16 = 1 << 14;
-/// An index is not asked for more alternatives.
-const ALTERNATIVES_MAX: usize = 64;
 
 /// The default one is empty, and matches nothing.
 #[derive(Debug, Clone, Default)]
@@ -36,6 +34,15 @@ pub(crate) struct Term {
     pub is_prefix: bool,
     /// A bit for each [`Weight`] that counts. Without any, all do.
     weights: u8,
+}
+
+/// What each document has that a query matches.
+pub enum Requirement<'a> {
+    Lexeme(&'a str),
+    /// A lexeme that starts with this.
+    Prefix(&'a str),
+    All(Vec<Requirement<'a>>),
+    Any(Vec<Requirement<'a>>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,9 +109,9 @@ impl Query {
         self.nodes_count
     }
 
-    /// Lists of lexemes, such that each matching document has all those of one list. `None` if it need not have any.
-    pub fn required_lexemes(&self) -> Option<Vec<Vec<String>>> {
-        self.root.as_ref().map_or(Some(Vec::new()), Node::required_lexemes)
+    /// `None` if a matching document need not have any lexeme.
+    pub fn requirement(&self) -> Option<Requirement<'_>> {
+        self.root.as_ref().map_or(Some(Requirement::Any(Vec::new())), Node::requirement)
     }
 
     /// Each operator comes before its right operand, and that before the left one.
@@ -135,19 +142,23 @@ fn check_depth(depth: usize) -> Result<()> {
 }
 
 impl Node {
-    fn required_lexemes(&self) -> Option<Vec<Vec<String>>> {
+    fn requirement(&self) -> Option<Requirement<'_>> {
         let (operator, left, right) = match self {
-            Node::Term(term) => return (!term.is_prefix).then(|| vec![vec![term.lexeme.clone()]]),
+            Node::Term(term) if term.is_prefix => return Some(Requirement::Prefix(&term.lexeme)),
+            Node::Term(term) => return Some(Requirement::Lexeme(&term.lexeme)),
             Node::Not(_) => return None,
-            Node::Both(operator, both) => (operator, both[0].required_lexemes(), both[1].required_lexemes()),
+            Node::Both(operator, both) => (operator, both[0].requirement(), both[1].requirement()),
         };
-        match (operator, left, right) {
-            (Operator::Or, left, right) => Some([left?, right?].concat()).filter(|all| all.len() <= ALTERNATIVES_MAX),
-            (_, Some(left), Some(right)) if left.len() * right.len() <= ALTERNATIVES_MAX => {
-                Some(left.iter().flat_map(|a| right.iter().map(move |b| [&a[..], b].concat())).collect())
+        // A chain of one operator becomes one list.
+        Some(match (operator, left, right) {
+            (Operator::Or, Some(Requirement::Any(any)), right) => {
+                Requirement::Any(any.into_iter().chain([right?]).collect())
             }
-            (_, left, right) => left.or(right),
-        }
+            (Operator::Or, left, right) => Requirement::Any(vec![left?, right?]),
+            (_, Some(Requirement::All(all)), right) => Requirement::All(all.into_iter().chain(right).collect()),
+            (_, Some(left), Some(right)) => Requirement::All(vec![left, right]),
+            (_, left, right) => left.or(right)?,
+        })
     }
 
     /// It gets parentheses if it binds less tightly than `precedence`.

@@ -68,7 +68,7 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
         let notice = (!table.serves(&index)).then(|| format!("queries will not use index \"{}\"", index.name));
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
         if let Some(notice) = notice {
-            let detail = "Indexes serve columns of integers, floats, times, uuid and text, (column ->> 'name') of jsonb, GIN over jsonb or tsvector, and the trigrams or lexemes of a text column.";
+            let detail = "Queries use B-tree and hash indexes of columns and of built-in functions, and GIN or GiST indexes of arrays, jsonb, tsvector and trigrams.";
             session.notice(Notice::notice(notice).detail(detail));
         }
     } else if computed_key::is_needed_for(&index) {
@@ -108,7 +108,7 @@ fn trigram_items(create: &IndexStmt, method: &str, table: &TableDef, items: &[In
             )));
         }
         if let Some(ty) =
-            item_type(table, &items[at]).filter(|ty| !matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Citext))
+            table.item_type(&items[at]).filter(|ty| !matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Citext))
         {
             let message = format!("operator class \"{class}\" does not accept data type {}", ty.without_modifiers());
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
@@ -122,16 +122,9 @@ fn vector_class(create: &IndexStmt, table: &TableDef, items: &[IndexItem]) -> Re
     const CLASSES: [&str; 5] = ["vector_ops", "vector_l1_ops", "vector_l2_ops", "vector_ip_ops", "vector_cosine_ops"];
     let ([item], [Some(class)]) = (items, &create.classes[..]) else { return Ok(None) };
     match class.last().folded() {
-        _ if !matches!(item_type(table, item), Some(PgType::Vector(_))) => Ok(None),
+        _ if !matches!(table.item_type(item), Some(PgType::Vector(_))) => Ok(None),
         class if CLASSES.contains(&class.as_str()) => Ok(Some(class)),
         class => Err(undefined_object(format!("operator class \"{class}\" does not exist for type vector"))),
-    }
-}
-
-fn item_type<'a>(table: &'a TableDef, item: &'a IndexItem) -> Option<&'a PgType> {
-    match item {
-        IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| &column.ty),
-        IndexItem::Expression(stored) => stored.expr().ok().map(|expr| &expr.ty),
     }
 }
 

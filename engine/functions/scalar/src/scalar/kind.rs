@@ -224,6 +224,8 @@ kinds! {
         JsonGetPathText = "json_get_path_text", [Costly, NeverFails];
         JsonbContains = "jsonb_contains", [Light, Costly, NeverFails];
         JsonbExists = "jsonb_exists", [Light, Costly, NeverFails];
+        JsonbExistsAll = "jsonb_exists_all", [Costly];
+        JsonbExistsAny = "jsonb_exists_any", [Costly];
         JsonbGet = "jsonb_get", [Light, Costly];
         JsonbGetPath = "jsonb_get_path", [Light, Costly];
         JsonbGetPathText = "jsonb_get_path_text", [Light, Costly];

@@ -14,14 +14,13 @@ use datafusion::logical_expr::expr::InList;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator};
 use definitions::placement::slot_of_value;
 use definitions::{ChunkDef, Hypertable, Slices, TableChunks, TableDef};
-use exec::fragment::comparisons::{compared, is_same_kind, scalar};
+use exec::fragment::comparisons::{compared, is_same_kind, scalar, united};
 use functions::ScalarKind;
 use functions::internal::in_set;
 use functions::time::uuid_v7;
 use proto::{ColumnId, ColumnPredicate, PredicateKind, Scalar, Slot, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
 use semantics::plans::TreeWalk;
-use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{PgType, uuid_time};
@@ -206,24 +205,11 @@ fn one_of_several(table: &TableDef, zone: &str, filter: &Expr) -> Vec<ColumnPred
         }
     }
     let columns = terms[0].iter().map(|predicate| predicate.column).collect::<BTreeSet<_>>();
-    columns.into_iter().filter_map(|column| Some(ColumnPredicate { column, kind: united(column, &terms)? })).collect()
-}
-
-/// A key list if all terms have one for the column, and else the ends of a range that all have.
-fn united(column: ColumnId, terms: &[Vec<ColumnPredicate>]) -> Option<PredicateKind> {
-    let kinds = || terms.iter().map(|term| term.iter().filter(|it| it.column == column).map(|it| &it.kind));
-    if let Some(lists) = kinds().map(|mut own| own.find_map(PredicateKind::keys)).collect::<Option<Vec<_>>>() {
-        return Some(PredicateKind::one_of(lists.iter().flat_map(|keys| keys.iter())));
-    }
-    let [min, max] = [Ordering::Less, Ordering::Greater].map(|outwards| {
-        let end = |kind: &PredicateKind| {
-            let PredicateKind::Range { min, max } = kind.without_list() else { return None };
-            if outwards.is_lt() { min } else { max }
-        };
-        let ends = kinds().map(|mut own| own.find_map(end)).collect::<Option<Vec<_>>>()?;
-        ends.into_iter().reduce(|a, b| if a.partial_cmp(&b) == Some(outwards) { a } else { b })
+    let common = columns.into_iter().filter_map(|column| {
+        let own = terms.iter().map(|term| term.iter().filter(|it| it.column == column).map(|it| &it.kind).collect());
+        Some(ColumnPredicate { column, kind: united(&own.collect::<Vec<Vec<_>>>())? })
     });
-    (min.is_some() || max.is_some()).then_some(PredicateKind::Range { min, max })
+    common.collect()
 }
 
 fn timestamp_us(value: &ScalarValue) -> Option<Scalar> {

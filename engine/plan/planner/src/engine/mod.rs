@@ -228,7 +228,7 @@ impl Engine {
             analyzed = Some(Analyzed { rows, execution: self.clock.elapsed() - started });
         }
         let mut explained =
-            explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options, context.settings.shortcuts);
+            explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options, &context.settings);
         if !notes.is_empty() {
             explained.root.tell("Continuous Aggregate", explain::Value::List(notes));
         }

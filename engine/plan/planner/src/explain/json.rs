@@ -27,10 +27,11 @@ enum Json {
 }
 
 fn plan(node: &PlanNode, parent: Option<&'static str>, options: &ExplainOptions) -> Json {
-    let Title { name, detail, relation } = &node.title;
+    let Title { name, detail, indexes, relation } = &node.title;
     let mut fields = vec![("Node Type", text(name))];
     fields.extend(parent.map(|relationship| ("Parent Relationship", text(relationship))));
     fields.extend(detail.as_ref().map(|(what, detail)| (*what, text(detail))));
+    fields.extend((!indexes.is_empty()).then(|| ("Index Name", text(&indexes.join(", ")))));
     fields.extend(relation.as_ref().map(|relation| ("Relation Name", text(relation))));
     if options.costs {
         let estimate = &node.estimate;

@@ -8,6 +8,7 @@
 //! data node and for the first line the clock on the wall.
 
 mod estimate;
+mod indexes;
 mod json;
 mod spent;
 mod text;
@@ -55,10 +56,10 @@ pub(crate) fn explanation(
     planning: Duration,
     analyzed: Option<&Analyzed>,
     options: &ExplainOptions,
-    shortcuts: proto::Shortcuts,
+    settings: &definitions::Settings,
 ) -> Explained {
     let mut root =
-        Walk { options, analyzed: analyzed.is_some(), shortcuts, shared: &Default::default() }.coordinator(plan);
+        Walk { options, analyzed: analyzed.is_some(), settings, shared: &Default::default() }.coordinator(plan);
     if let Some(analyzed) = analyzed {
         let time = options.timing.then_some(analyzed.execution);
         root.actual = Some(Actual { time, rows: analyzed.rows as u64 });

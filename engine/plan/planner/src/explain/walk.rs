@@ -3,6 +3,7 @@
 
 use super::ExplainOptions;
 use super::estimate::Estimate;
+use super::indexes::used_indexes;
 use super::spent::{input_rows, input_rows_of, size, subtotal, times, traffic, with_below};
 use super::tree::{Actual, PlanNode, Value};
 use super::words::{details, plumbing, rows_of, shown, spool_of, unwrapped};
@@ -21,6 +22,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
+use definitions::Settings;
 use exec::fragment::metrics::{Answer, OperatorMetrics};
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shuffled_rows::ShuffledRows;
@@ -28,7 +30,7 @@ use exec::operators::JoinDef;
 use exec::shuffle::SpoolScan;
 use exec::widening::WideningExec;
 use optimizer::rewrites::subqueries::OuterRowExec;
-use proto::{PredicateKind, ScanTotals, Shortcut, Shortcuts};
+use proto::{PredicateKind, ScanTotals, Shortcut};
 use semantics::continuous::ranges_of;
 use semantics::plans::TreeWalk;
 use semantics::plans::class::{Classified, Property};
@@ -40,7 +42,7 @@ pub(crate) struct Walk<'a> {
     pub options: &'a ExplainOptions,
     /// It has run.
     pub analyzed: bool,
-    pub shortcuts: Shortcuts,
+    pub settings: &'a Settings,
     /// The shared subplans that have been shown.
     pub shared: &'a RefCell<BTreeSet<usize>>,
 }
@@ -61,7 +63,7 @@ impl Walk<'_> {
 
     fn title(&self, plan: &dyn ExecutionPlan) -> Title {
         let join = JoinDef::of(plan)
-            .filter(|join| self.shortcuts.allows(Shortcut::RangeJoins) && !join.inequalities().is_empty());
+            .filter(|join| self.settings.shortcuts.allows(Shortcut::RangeJoins) && !join.inequalities().is_empty());
         join.map_or_else(|| operator(plan), |join| Title::of_join("Range", join.kind))
     }
 
@@ -242,18 +244,24 @@ impl Walk<'_> {
             }
         }
         let mut at = 0;
-        node.children.push(self.pushed(plan, &Shown { remote, part, answer: answer.as_ref() }, &mut at));
+        node.children.push(self.pushed(plan, &Shown { remote, part, answer: answer.as_ref() }, &[], &mut at));
         node
     }
 
-    /// An operator that runs on a node; `at` counts operators in pre-order, as the metrics do.
-    fn pushed(&self, plan: &dyn ExecutionPlan, shown: &Shown<'_>, at: &mut usize) -> PlanNode {
+    /// An operator that runs on a node; `at` counts operators in pre-order, as the metrics do. `above` has those on the way to it.
+    fn pushed(
+        &self,
+        plan: &dyn ExecutionPlan,
+        shown: &Shown<'_>,
+        above: &[&dyn ExecutionPlan],
+        at: &mut usize,
+    ) -> PlanNode {
         let operators = shown.answer.map(|answer| &answer.metrics.operators[..]);
         let subtree = operators.and_then(|operators| operators.get(*at..*at + size(plan)));
         *at += 1;
-        let children = plan.children();
+        let (children, path) = (plan.children(), above.iter().copied().chain([plan]).collect::<Vec<_>>());
         if self.is_hidden(plan) {
-            return self.pushed(children[0].as_ref(), shown, at);
+            return self.pushed(children[0].as_ref(), shown, &path, at);
         }
         let measured = subtree.map(subtotal);
         let mut node = self.node(self.title(plan), plan, measured.as_ref());
@@ -263,6 +271,7 @@ impl Walk<'_> {
         node.properties.extend(removed);
         if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
             let read = measured.as_ref().and_then(|measured| measured.scan);
+            node.title = node.title.using(used_indexes(scan, above, shown.remote, read.as_ref(), self.settings));
             self.chunks(scan, shown.part, &mut node);
             learnt(scan, shown.remote, &mut node);
             if let Some(read) = &read {
@@ -277,7 +286,7 @@ impl Walk<'_> {
             let producer = from.producer.downcast_ref();
             producer.into_iter().for_each(|producer| node.tell_text("Shuffle", shuffled(producer)));
         }
-        node.children.extend(children.iter().map(|child| self.pushed(child.as_ref(), shown, at)));
+        node.children.extend(children.iter().map(|child| self.pushed(child.as_ref(), shown, &path, at)));
         node
     }
 

@@ -170,6 +170,15 @@ struct Place {
     decides: bool,
 }
 
+/// What a plan does with a constant.
+#[derive(Clone, Copy, PartialEq)]
+enum Use {
+    Decides,
+    Value,
+    /// It is an array whose elements `@>` or `&&` looks for.
+    Searched,
+}
+
 struct Lifter<'a> {
     evaluator: &'a Evaluator<'a>,
     constants: Vec<Constant>,
@@ -182,7 +191,7 @@ struct Lifter<'a> {
 impl Lifter<'_> {
     fn part(&mut self, part: Expr, place: &Place) -> Result<Transformed<Expr>> {
         if is_constant(&part) {
-            let lifted = self.constant(part, place.decides, place)?;
+            let lifted = self.constant(part, if place.decides { Use::Decides } else { Use::Value }, place)?;
             return Ok(Transformed { tnr: TreeNodeRecursion::Jump, ..lifted });
         }
         if is_stable_call(&part, &place.schema) {
@@ -193,11 +202,15 @@ impl Lifter<'_> {
         }
         let part = with_bare_column(part, &place.schema);
         let deciding = deciding_children(&part.data, &place.schema);
+        let searches = place.is_condition
+            && !place.decides
+            && matches!(ScalarKind::called_by(&part.data), ScalarKind::ArrayContains | ScalarKind::ArrayOverlaps);
         let mut positions = 0..;
         part.transform_data(|part| {
             let part =
                 part.map_children(|child| match positions.next().is_some_and(&deciding) && is_constant(&child) {
-                    true => self.constant(child, true, place),
+                    true => self.constant(child, Use::Decides, place),
+                    false if searches && is_constant(&child) => self.constant(child, Use::Searched, place),
                     false => Ok(Transformed::no(child)),
                 });
             part.map(|part| Transformed { tnr: TreeNodeRecursion::Continue, ..part })
@@ -217,7 +230,8 @@ impl Lifter<'_> {
         Some(column.clone().in_list(items.collect(), false))
     }
 
-    fn constant(&mut self, expr: Expr, decides: bool, place: &Place) -> Result<Transformed<Expr>> {
+    fn constant(&mut self, expr: Expr, used: Use, place: &Place) -> Result<Transformed<Expr>> {
+        let decides = used == Use::Decides;
         if !varies(&expr) {
             return Ok(Transformed::no(expr));
         }
@@ -229,7 +243,8 @@ impl Lifter<'_> {
         let (ScalarAndMetadata { value, metadata }, number) = (value, self.parameters_count);
         let ty = value.data_type();
         // A NULL or a truth value removes conditions and scans, and an array becomes an IN list.
-        if decides || value.is_null() || ty.is_nested() || (place.is_condition && ty == DataType::Boolean) {
+        let may_be_list = ty.is_nested() && used != Use::Searched;
+        if decides || value.is_null() || may_be_list || (place.is_condition && ty == DataType::Boolean) {
             self.constants.push(Constant { expr: coerced, role: Role::Key(value.clone()) });
             return Ok(Transformed::yes(Expr::Literal(value, metadata)));
         }

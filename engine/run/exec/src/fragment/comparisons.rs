@@ -13,6 +13,7 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use functions::{ScalarKind, physical_call};
 use proto::{PredicateKind, Scalar};
 use semantics::plans::TreeWalk;
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 pub fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
@@ -29,6 +30,24 @@ pub fn compared(op: Operator, value: Scalar) -> Option<PredicateKind> {
         Operator::LtEq => PredicateKind::Range { min: None, max: Some(value) },
         _ => return None,
     })
+}
+
+/// What the terms of an `OR` have in common, given what each says about one value: a key list if all have one, and else the ends of a
+/// range that all have.
+pub fn united(terms: &[Vec<&PredicateKind>]) -> Option<PredicateKind> {
+    let kinds = || terms.iter().map(|term| term.iter().copied());
+    if let Some(lists) = kinds().map(|mut own| own.find_map(PredicateKind::keys)).collect::<Option<Vec<_>>>() {
+        return Some(PredicateKind::one_of(lists.iter().flat_map(|keys| keys.iter())));
+    }
+    let [min, max] = [Ordering::Less, Ordering::Greater].map(|outwards| {
+        let end = |kind: &PredicateKind| {
+            let PredicateKind::Range { min, max } = kind.without_list() else { return None };
+            if outwards.is_lt() { min } else { max }
+        };
+        let ends = kinds().map(|mut own| own.find_map(end)).collect::<Option<Vec<_>>>()?;
+        ends.into_iter().reduce(|a, b| if a.partial_cmp(&b) == Some(outwards) { a } else { b })
+    });
+    (min.is_some() || max.is_some()).then_some(PredicateKind::Range { min, max })
 }
 
 /// A literal of exactly the column's type. NULL and NaN say nothing here; a list of nothing but NULL is empty.
@@ -73,7 +92,7 @@ pub(crate) fn has_subquery(expr: &Arc<dyn PhysicalExpr>) -> bool {
 }
 
 /// The value of an expression that uses results and no column.
-fn subquery_value(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
+pub(crate) fn subquery_value(expr: &Arc<dyn PhysicalExpr>) -> Option<ScalarValue> {
     if has_subquery(expr) { constant(expr) } else { None }
 }
 

@@ -1,9 +1,11 @@
-//! A scan for the first rows in the order of one column. Its streams share a queue, which hands out the parts with the best
+//! A scan for the first rows in the order of one column, or of a value that an index has computed.
+//! Its streams share a queue, which hands out the parts with the best
 //! statistics first and ends when none can beat the bound. Rows still leave in any order.
 //!
 //! A sort with a limit moves the bound (`sort::top_rows`), or an aggregate does (`aggregate::bounds`).
 
 use super::sort::top_rows::{NumericBound, SortBound};
+use crate::indexes::Recipe;
 use crate::store::{ChunkPortions, ChunkRequest, ChunkRows, ChunkStore, ready_rows};
 use arrow::array::RecordBatch;
 use datafusion::common::{Result, ScalarValue};
@@ -28,6 +30,8 @@ pub(crate) struct Bound {
     pub rows: MovingBound,
     /// Where the scan's predicates begin in this order, so that the store can test both ends at once.
     start: Option<Scalar>,
+    /// It has computed the values, unless they are those of a column.
+    recipe: Option<Arc<Recipe>>,
 }
 
 impl Bound {
@@ -37,11 +41,20 @@ impl Bound {
             PredicateKind::Range { min, .. } => min.clone(),
             _ => None,
         });
-        Bound { rows, start }
+        Bound { rows, start, recipe: None }
+    }
+
+    pub fn computed(rows: MovingBound, recipe: Arc<Recipe>) -> Bound {
+        Bound { rows, start: None, recipe: Some(recipe) }
     }
 
     /// No value after `last` is wanted. It has the column's type, and NULL moves nothing.
     pub fn move_to(&self, last: &ScalarValue) -> Result<()> {
+        if let Some(recipe) = &self.recipe {
+            let key = recipe.kept(&last.to_array()?).and_then(|kept| SortKey::of(&kept, 0));
+            self.rows.move_to(self.rows.rank(key), None);
+            return Ok(());
+        }
         let descending = self.rows.order.descending;
         let kind = match (last, crate::parameter::scalar(last)) {
             (ScalarValue::BinaryView(_) | ScalarValue::Decimal128(..), _) => {

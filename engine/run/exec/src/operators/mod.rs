@@ -6,7 +6,7 @@
 //!
 //! `substitute` puts an operator into another's place: an `aggregate`, a `filter`, a `projection`, a `sort` or a `window`. A `join`
 //! spills or searches ranges, and a `recursion` compares rows by their keys or runs small steps without operators.
-//! A scan for the first rows of an order reads `best_first`.
+//! A scan for the first rows of an order reads `best_first`. `index_forecast` tells EXPLAIN which indexes a scan will use.
 //!
 //! They share the hash tables of `grouping`, the spill files in `buckets`, and `feed`, which hands rows to DataFusion's operators.
 //! In their `expressions`, `comparisons` use vector instructions, `steps` computes a function of time once for each hour, day or bucket,
@@ -21,6 +21,7 @@ mod dictionary;
 mod expressions;
 mod feed;
 mod filter;
+mod index_forecast;
 mod join;
 mod projection;
 mod recursion;
@@ -39,6 +40,7 @@ pub(crate) use filter::in_turn::{in_turn, operands_in_turn};
 pub(crate) use filter::ranges::filter_ranges;
 pub(crate) use filter::scan_predicates::scan_predicates;
 pub(crate) use filter::sieve::{passed, with_schema};
+pub use index_forecast::forecast_keys;
 pub(crate) use join::keyed_scans;
 pub use join::{ColumnBounds, Inequality, JoinDef, hinted_values, with_kept_side};
 pub(crate) use sort::sequence::{SequenceExec, stretches};
@@ -101,12 +103,12 @@ pub(crate) fn with_values(node: Plan, values: &dyn Values) -> Result<Plan> {
 }
 
 /// Puts our operators into a fragment whose scans are bound and whose parameters have their values.
-pub(crate) fn on_node(plan: Plan, takes_dictionaries: bool, shortcuts: Shortcuts) -> Result<Plan> {
+pub(crate) fn on_node(plan: Plan, values: &dyn Values, takes_dictionaries: bool, shortcuts: Shortcuts) -> Result<Plan> {
     let by_time = replace_up(plan, |node| {
         let Some(sort) = node.downcast_ref::<SortExec>() else { return Ok(None) };
         match shortcuts.try_attempt(Shortcut::OwnSorts, || SequenceExec::in_place_of(sort))? {
             Some(sequence) => Ok(Some(Arc::new(sequence) as Plan)),
-            None => shortcuts.try_attempt(Shortcut::TimeLimits, || sort::top_rows::bounded(sort)),
+            None => shortcuts.try_attempt(Shortcut::TimeLimits, || sort::top_rows::bounded(sort, values)),
         }
     })?;
     // The walk starts at the top, so that an operator that takes codes asks for them before a filter below makes texts.

@@ -3,11 +3,12 @@
 use super::step::{Kind, Progress, may_skip_rows, through};
 use super::top_rows::TopRows;
 use super::{BYTES_MAX, ROWS_MAX, Run, united};
-use crate::bind::{candidate_chunks, scan_columns};
 use crate::cursor::may_wait;
 use crate::fragment::comparisons::of_subquery;
 use crate::fragment::scan::ChunkScan;
+use crate::indexes::{Indexes, Inputs};
 use crate::operators::{filter_ranges, hinted_values, scan_predicates};
+use crate::scan_start::{candidate_chunks, indexes_of, scan_columns};
 use crate::store::{ChunkRequest, ScanColumn};
 use arrow::array::RecordBatch;
 use datafusion::physical_expr::split_conjunction;
@@ -43,8 +44,9 @@ impl Scan {
         let candidates = candidate_chunks(chunks, &self.columns, last_point, run.request, run.store, &tally);
         // A query thread must not wait for the bucket. An attempt in place is given up before it would.
         (in_place::is_active() || !candidates.iter().any(|chunk| run.store.reads_bucket(*chunk))).then_some(())?;
-        let mut wanted = self.chunk_request(chunks, streaming, tally, run);
-        let top = || TopRows::of(streaming, holding.first()?, &candidates, &wanted, run.store);
+        let indexes = indexes_of(&self.scan, &candidates, run.store);
+        let mut wanted = self.chunk_request(chunks, streaming, &indexes, tally, run);
+        let top = || TopRows::of(streaming, holding.first()?, &candidates, &wanted, &indexes, run.store);
         let top = run.request.shortcuts.attempt(Shortcut::TimeLimits, top);
         wanted.bound = top.as_ref().map(|top| top.queue.bound.rows.clone());
         let may_skip_rows = top.is_none() && may_skip_rows(holding);
@@ -88,6 +90,7 @@ impl Scan {
         &self,
         chunks: &ScanChunks,
         steps: &[Progress<'_>],
+        indexes: &Indexes,
         tally: Arc<ScanTally>,
         run: &Run<'_>,
     ) -> ChunkRequest {
@@ -101,7 +104,8 @@ impl Scan {
             && let Kind::Filter(output) = &above.step.kind
         {
             let condition = &above.exprs[0];
-            predicates.extend(scan_predicates(condition, &self.columns, &chunks.predicates));
+            let inputs = Inputs { columns: &self.columns, schema: &own.schema };
+            predicates.extend(scan_predicates(condition, inputs, &chunks.predicates, indexes));
             if last_point.is_none() {
                 shared.ranges = filter_ranges(condition, &self.columns, output.as_deref()).into();
             }

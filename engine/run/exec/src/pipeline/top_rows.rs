@@ -4,6 +4,7 @@
 use super::ROWS_MAX;
 use super::step::{Kind, Progress};
 use crate::fragment::shards::{column, outputs};
+use crate::indexes::Indexes;
 use crate::operators::best_first::{BestFirstQueue, Bound, ranked_chunks};
 use crate::store::{ChunkRequest, ChunkStore};
 use arrow::array::RecordBatch;
@@ -22,12 +23,14 @@ pub(super) struct TopRows<'a> {
 }
 
 impl<'a> TopRows<'a> {
-    /// `None` unless the first key of `sort` is a scanned time or integer without NULLs, and the steps `below` have no limit.
+    /// `None` unless the first key of `sort` is a scanned column, and the steps `below` have no limit. The column must be in an index, or
+    /// be a time or an integer without NULLs.
     pub fn of(
         below: &[Progress<'_>],
         sort: &Progress<'a>,
         chunks: &[ReplicaId],
         request: &ChunkRequest,
+        indexes: &Indexes,
         store: &dyn ChunkStore,
     ) -> Option<TopRows<'a>> {
         let Kind::Sort(order) = &sort.step.kind else { return None };
@@ -40,10 +43,13 @@ impl<'a> TopRows<'a> {
         })?;
         let key = &request.columns[scanned_at];
         let is_unchanged = key.field.data_type() == sort.step.schema.field(key_at).data_type();
-        (is_unchanged && key.may_be_time() && request.last_point.is_none() && request.window.is_none()).then_some(())?;
+        let is_ranked = key.may_be_time() || indexes.has_column(key.id);
+        (is_unchanged && is_ranked && request.last_point.is_none() && request.window.is_none()).then_some(())?;
 
-        let bound = MovingBound::new(key.id, order.first().options, order.len() > 1);
-        let times = |chunk| store.time_bounds(chunk, key.id, request.snapshot, request.txn.map(|own| own.txn));
+        let mut bound = MovingBound::new(key.id, order.first().options, order.len() > 1);
+        bound.rows_count = rows_count;
+        let txn = request.txn.map(|own| own.txn);
+        let times = |chunk| key.may_be_time().then(|| store.time_bounds(chunk, key.id, request.snapshot, txn))?;
         let chunks = ranked_chunks(chunks, &bound, times);
         let queue = BestFirstQueue::new(Bound::new(bound, &request.predicates), None, chunks);
         Some(TopRows { queue, order, key_at, rows_count })

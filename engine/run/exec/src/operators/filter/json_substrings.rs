@@ -3,7 +3,7 @@
 //!
 //! It is valid because a part of a document is a slice of its text, and `jsonb` escapes only quotes, backslashes and control characters.
 
-use super::scan_predicates::{Expr, call_with_text, equated, operands, text};
+use crate::conditions::{Expr, call_with_text, equated, operands, text};
 use arrow::array::{Array, StringArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::contains;

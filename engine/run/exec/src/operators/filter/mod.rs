@@ -4,8 +4,6 @@
 pub(super) mod first_of_group;
 pub(super) mod in_turn;
 mod json_substrings;
-mod lexeme_conditions;
 pub(super) mod ranges;
 pub(super) mod scan_predicates;
 pub(super) mod sieve;
-mod text_conditions;

@@ -1,39 +1,34 @@
 //! Passes a filter's conditions on single columns to the scan below it. The store evaluates them once for each series or dictionary
-//! entry, and decodes the other columns only for the rows that are left.
+//! entry, and decodes the other columns only for the rows that are left. Its indexes get what `indexes` makes of the whole condition.
 //!
 //! The filter stays, and it alone reports errors: the store also has values that the statement does not see. Only the filter right
 //! above the scan is used, so a query's own conditions never pass the filter of a row-level policy.
 
 use super::json_substrings::JsonSubstrings;
 use crate::bind::BoundScan;
+use crate::conditions::{Expr, call_with_text, listed, operands, prefixed};
+use crate::indexes::{Indexes, Inputs};
 use crate::operators::comparisons::vectorized;
 use crate::parameter::Values;
 use crate::store::ScanColumn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, CastExpr, Column, DynamicFilterPhysicalExpr, InListExpr, IsNotNullExpr, LikeExpr, Literal,
+    BinaryExpr, CastExpr, Column, DynamicFilterPhysicalExpr, IsNotNullExpr, Literal,
 };
 use datafusion::physical_expr::utils::collect_columns;
-use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use datafusion::physical_expr::{ScalarFunctionExpr, split_conjunction};
 use datafusion::physical_plan::projection::ProjectionExec;
-use functions::internal::in_set::InSet;
-use functions::{ScalarKind, physical_call};
+use functions::ScalarKind;
 use lowering::routine::RoutineFunction;
-use proto::{
-    ColumnId, ColumnPredicate, JsonCondition, LabelCondition, LexemeCondition, PredicateKind, Scalar, SeriesSelector,
-    TextCondition, ValueTest,
-};
+use proto::{ColumnId, ColumnPredicate, LabelCondition, PredicateKind, Scalar, SeriesSelector, ValueTest};
 use samples::Compiled;
 use semantics::plans::{Plan, TreeWalk, over_single_column, replace_input, replace_physical_columns};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
 /// Rows that pass are tested again by the filter. If more than one in so many does, the store's test pauses.
 const PASSING_ONE_IN: usize = 4;
@@ -53,13 +48,14 @@ pub(crate) fn filtered(input: &Plan, condition: &Expr, values: &dyn Values) -> O
     replace_input(input, scan.below_filter(&inlined.ok()?)?).ok()
 }
 
-/// What `condition` adds to the `known` predicates of a scan of these columns. Tests come last.
+/// What `condition` adds to the `known` predicates of a scan. Tests come last.
 pub(crate) fn scan_predicates(
     condition: &Expr,
-    columns: &[ScanColumn],
+    inputs: Inputs<'_>,
     known: &[ColumnPredicate],
+    indexes: &Indexes,
 ) -> Vec<ColumnPredicate> {
-    let (mut ranges, mut tests) = (Vec::new(), Vec::new());
+    let (columns, mut ranges, mut tests) = (inputs.columns, Vec::new(), Vec::new());
     let parts = split_conjunction(condition);
     let is_alone = parts.iter().filter(|part| !is_bound(part)).count() == 1;
     for part in parts.into_iter().filter(|part| !is_trivial(part)) {
@@ -75,11 +71,13 @@ pub(crate) fn scan_predicates(
             continue;
         }
         let predicate = |kind| ColumnPredicate { column: column.id, kind };
-        ranges.extend(prefix(part).and_then(starting_with).map(predicate));
+        ranges.extend(prefixed(part).filter(|(value, _)| value.is::<Column>()).map(|(_, range)| predicate(range)));
         tests.extend(
             Condition::new(part, &column.field, is_alone).map(|test| predicate(PredicateKind::Test(Arc::new(test)))),
         );
     }
+    let searched = indexes.predicate(condition, inputs, &[known, &ranges[..]].concat());
+    ranges.extend(searched);
     ranges.append(&mut tests);
     ranges
 }
@@ -88,7 +86,8 @@ pub(crate) fn scan_predicates(
 fn any_of(part: &Expr, columns: &[ScanColumn]) -> Option<ColumnPredicate> {
     let mut lists = BTreeMap::<ColumnId, Vec<Scalar>>::new();
     for alternative in operands(part, Operator::Or) {
-        let (column, keys) = operands(alternative, Operator::And).into_iter().find_map(|term| listed(term, columns))?;
+        let (column, keys) =
+            operands(alternative, Operator::And).into_iter().find_map(|term| listed_column(term, columns))?;
         lists.entry(column).or_default().extend(keys);
     }
     (lists.len() > 1).then(|| {
@@ -98,39 +97,9 @@ fn any_of(part: &Expr, columns: &[ScanColumn]) -> Option<ColumnPredicate> {
     })
 }
 
-/// Those of a chain of one operator, from the left.
-pub(super) fn operands(expr: &Expr, operator: Operator) -> Vec<&Expr> {
-    let (mut open, mut found) = (vec![expr], Vec::new());
-    while let Some(expr) = open.pop().map(lowering::lazy::original) {
-        match expr.downcast_ref::<BinaryExpr>().filter(|both| *both.op() == operator) {
-            Some(both) => open.extend([both.right(), both.left()]),
-            None => found.push(expr),
-        }
-    }
-    found
-}
-
-/// The value and the items of `value IN (…)` or `value = item`.
-pub(super) fn equated(part: &Expr) -> Option<(&Expr, &[Expr])> {
-    Some(match part.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
-        Some(list) => (list.expr(), list.list()),
-        None => match part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq)? {
-            equal if equal.left().is::<Literal>() => (equal.right(), std::slice::from_ref(equal.left())),
-            equal => (equal.left(), std::slice::from_ref(equal.right())),
-        },
-    })
-}
-
 /// The column that must equal one of some constants, and these.
-fn listed(term: &Expr, columns: &[ScanColumn]) -> Option<(ColumnId, Vec<Scalar>)> {
-    let (value, keys) = match term.downcast_ref::<ScalarFunctionExpr>() {
-        Some(call) => (call.args().first()?, Arc::clone(InSet::of(call.fun())?.values())),
-        None => {
-            let (value, items) = equated(term)?;
-            let items = items.iter().map(|item| Some(item.downcast_ref::<Literal>()?.value().clone()));
-            (value, ScalarValue::iter_to_array(items.collect::<Option<Vec<_>>>()?).ok()?)
-        }
-    };
+fn listed_column(term: &Expr, columns: &[ScanColumn]) -> Option<(ColumnId, Vec<Scalar>)> {
+    let (value, keys) = listed(term)?;
     let column = columns.get(value.downcast_ref::<Column>()?.index())?;
     (column.field.data_type() == keys.data_type()).then_some(())?;
     Some((column.id, PredicateKind::covering(&keys, usize::MAX)?.keys()?.iter().collect()))
@@ -163,10 +132,7 @@ struct Condition {
     /// Over a batch of its column alone.
     expr: Expr,
     schema: SchemaRef,
-    json: Option<JsonCondition>,
     substrings: Option<JsonSubstrings>,
-    text: Option<TextCondition>,
-    lexemes: Option<LexemeCondition>,
     /// The matchers, if it applies a selector of PromQL.
     selector: Option<Arc<Compiled>>,
     /// The rest of the filter consists of bounds.
@@ -188,10 +154,7 @@ impl Condition {
             is_alone,
             expr: vectorized(&alone.ok()?),
             schema,
-            json: json(expr),
             substrings: JsonSubstrings::of(expr),
-            text: super::text_conditions::of(expr),
-            lexemes: super::lexeme_conditions::of(expr),
             selector,
             pause_rows: AtomicUsize::new(0),
         };
@@ -259,86 +222,4 @@ impl ValueTest for Condition {
     fn class_of(&self, key: &str) -> Option<u128> {
         self.selector.as_ref()?.class_of(key)
     }
-
-    fn text(&self) -> Option<&TextCondition> {
-        self.text.as_ref()
-    }
-
-    fn lexemes(&self) -> Option<&LexemeCondition> {
-        self.lexemes.as_ref()
-    }
-
-    fn json(&self) -> Option<&JsonCondition> {
-        self.json.as_ref()
-    }
-}
-
-pub(super) fn text(expr: &Expr) -> Option<&str> {
-    expr.downcast_ref::<Literal>()?.value().try_as_str()?
-}
-
-/// The arguments of `function(value, 'text')`.
-pub(super) fn call_with_text(expr: &Expr, function: ScalarKind) -> Option<(&Expr, &str)> {
-    let (_, [value, constant]) = physical_call(expr).filter(|(kind, _)| *kind == function)? else {
-        return None;
-    };
-    Some((value, text(constant)?))
-}
-
-/// What the column must start with.
-fn prefix(part: &Expr) -> Option<String> {
-    let (value, prefix) = if let Some(like) = part.downcast_ref::<LikeExpr>() {
-        let mut pattern = text(like.pattern()).filter(|_| !like.negated() && !like.case_insensitive())?.chars();
-        let literal = std::iter::from_fn(|| match pattern.next()? {
-            '%' | '_' => None,
-            '\\' => pattern.next(),
-            other => Some(other),
-        });
-        (like.expr(), literal.collect::<String>())
-    } else if let Some((value, pattern)) = call_with_text(part, ScalarKind::RegexpIsMatch) {
-        let pattern = pattern.strip_prefix('^').filter(|pattern| !pattern.contains('|'))?;
-        let mut literal =
-            pattern.chars().take_while(|c| c.is_alphanumeric() || "_-/:".contains(*c)).collect::<String>();
-        // A quantifier may follow the last character.
-        literal.pop();
-        (value, literal)
-    } else if let Some(equal) = part.downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Eq) {
-        let (ScalarKind::WithoutBlanks, [padded, ..]) = physical_call(equal.left())? else { return None };
-        (padded, text(equal.right())?.to_owned())
-    } else {
-        call_with_text(part, ScalarKind::StartsWith).map(|(value, prefix)| (value, prefix.to_owned()))?
-    };
-    value.is::<Column>().then_some(prefix)
-}
-
-fn starting_with(prefix: String) -> Option<PredicateKind> {
-    let mut above = prefix.clone();
-    let next = (above.pop()?..=char::MAX).nth(1)?;
-    above.push(next);
-    Some(PredicateKind::Range { min: Some(Scalar::Text(prefix)), max: Some(Scalar::Text(above)) })
-}
-
-fn json(part: &Expr) -> Option<JsonCondition> {
-    if let Some((whole, document)) = call_with_text(part, ScalarKind::JsonbContains) {
-        return whole.is::<Column>().then(|| JsonCondition::Contains(document.to_owned()));
-    }
-    if let Some(either) =
-        lowering::lazy::original(part).downcast_ref::<BinaryExpr>().filter(|part| *part.op() == Operator::Or)
-    {
-        let JsonCondition::Member { path, mut texts } = json(either.left())? else { return None };
-        let JsonCondition::Member { path: other, texts: more } = json(either.right())? else { return None };
-        texts.extend(more);
-        return (path == other).then_some(JsonCondition::Member { path, texts });
-    }
-    let (member, items) = equated(part)?;
-    let texts = items.iter().map(|item| text(item).map(str::to_owned)).collect::<Option<Vec<_>>>()?;
-    Some(JsonCondition::Member { path: path(member, ScalarKind::JsonbGetText)?, texts })
-}
-
-/// The names of `column -> 'a' ->> 'b'`. `function` implements the last operator.
-fn path(expr: &Expr, function: ScalarKind) -> Option<Vec<String>> {
-    let (whole, name) = call_with_text(expr, function)?;
-    let mut names = if whole.is::<Column>() { Vec::new() } else { path(whole, ScalarKind::JsonbGet)? };
-    names.push(name.to_owned());
-    Some(names)
 }

@@ -5,23 +5,27 @@ use super::sequence::{over, source};
 use crate::bind::BoundScan;
 use crate::operators::best_first::Bound;
 use crate::operators::comparisons::{below_key, compare_numerics};
+use crate::operators::filter::sieve::SieveExec;
 use crate::operators::streaming;
+use crate::parameter::{Values, with_values};
 use arrow::array::{ArrayRef, AsArray};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::kernels::cmp::{gt_eq, lt_eq};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPhysicalExpr, Literal, is_null, lit};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
+use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use functions::keys::canonical::original;
 use parking_lot::Mutex;
 use proto::{Rank, ValueTest};
-use semantics::plans::{Plan, TreeWalk};
+use semantics::plans::{Plan, TreeWalk, replace_physical_columns};
 use std::sync::Arc;
 
 /// What a sort with a limit says of its first column.
@@ -106,38 +110,71 @@ impl ValueTest for NumericBound {
     }
 }
 
-/// The sort over a scan that knows what is not wanted any more. `None` when it wants all rows, or not by a column of a scan.
+/// The sort over a scan that knows what is not wanted any more. `None` when it wants all rows, or by neither a column of a scan nor a
+/// value in an index.
 ///
 /// # Errors
 /// None that a plan which can be executed would cause.
-pub(crate) fn bounded(sort: &SortExec) -> Result<Option<Plan>> {
-    let Some(rows_count) = sort.fetch() else { return Ok(None) };
-    let first = sort.expr().first();
-    let column = original(&first.expr).downcast_ref::<Column>().or_else(|| below_key(&first.expr));
-    let Some((column, condition)) = column.zip(sort.dynamic_expressions_produced().into_iter().next()) else {
+pub(crate) fn bounded(sort: &SortExec, values: &dyn Values) -> Result<Option<Plan>> {
+    let Some((rows_count, condition)) = sort.fetch().zip(sort.dynamic_expressions_produced().into_iter().next()) else {
         return Ok(None);
     };
-    let below = with_scans(sort.input(), column.index(), &|scan, at| {
-        let (key, data_type) = (Arc::clone(&first.expr), scan.schema().field(at).data_type().clone());
-        let bound = SortBound { rows_count, condition: Arc::clone(&condition), seen: Mutex::new(None), key, data_type };
-        scan.best_first(at, first.options, sort.expr().len() > 1, Some(bound))
+    let (first, keeps_ties) = (sort.expr().first(), sort.expr().len() > 1);
+    let bound = |data_type| {
+        let (condition, key) = (Arc::clone(&condition), Arc::clone(&first.expr));
+        SortBound { rows_count, condition, seen: Mutex::new(None), key, data_type }
+    };
+    let below = with_scans(sort.input(), &|branch| {
+        let stored = sorted_column(&first.expr).and_then(|column| source(branch, column.index()));
+        if let Some((leaf, value)) = scanned(branch, &first.expr, values)
+            && let Some(scan) = leaf.downcast_ref::<BoundScan>()
+            && let Some(recipe) = scan.ordering(&value, stored.is_some())
+        {
+            return scan.best_first_by(recipe, first.options, keeps_ties, bound(value.data_type(&scan.schema()).ok()?));
+        }
+        let (scan, at) = stored?;
+        scan.best_first(at, first.options, keeps_ties, Some(bound(scan.schema().field(at).data_type().clone())))
     })?;
     below.map(|below| replace_children_if_necessary(Arc::new(sort.clone()), vec![below])).transpose()
 }
 
-/// Replaces the scan that the column at `at` comes from, in each branch of a UNION ALL. `None` if there is none.
-fn with_scans(
-    plan: &Plan,
-    at: usize,
-    replace: &dyn Fn(&BoundScan, usize) -> Option<BoundScan>,
-) -> Result<Option<Plan>> {
+/// The column that has the order of a sort key.
+pub(crate) fn sorted_column(key: &Arc<dyn PhysicalExpr>) -> Option<&Column> {
+    original(key).downcast_ref::<Column>().or_else(|| below_key(key))
+}
+
+/// The operator below the filters and projections at the top of `plan`, and `expr` over its columns.
+pub(crate) fn scanned<'a>(
+    plan: &'a Plan,
+    expr: &Arc<dyn PhysicalExpr>,
+    values: &dyn Values,
+) -> Option<(&'a Plan, Arc<dyn PhysicalExpr>)> {
+    let [input] = plan.children()[..] else { return Some((plan, Arc::clone(expr))) };
+    let moved = |place: &dyn Fn(usize) -> Option<usize>| {
+        replace_physical_columns(expr, |column| match place(column.index()) {
+            Some(at) => Ok(Arc::new(Column::new(column.name(), at))),
+            None => internal_err!("a filter has no column {column}"),
+        })
+    };
+    let below = if let Some(sieve) = plan.downcast_ref::<SieveExec>() {
+        moved(&|at| sieve.source_of(at))
+    } else if let Some(filter) = plan.downcast_ref::<FilterExec>().filter(|filter| filter.fetch().is_none()) {
+        moved(&|at| filter.projection().as_ref().map_or(Some(at), |columns| columns.get(at).copied()))
+    } else {
+        let (list, schema) = (plan.downcast_ref::<ProjectionExec>()?, input.schema());
+        replace_physical_columns(expr, |column| with_values(&list.expr()[column.index()].expr, &schema, values))
+    };
+    scanned(input, &below.ok()?, values)
+}
+
+/// Replaces the scan of each branch of a UNION ALL by what `replace` makes of that branch. `None` if there is none.
+fn with_scans(plan: &Plan, replace: &dyn Fn(&Plan) -> Option<BoundScan>) -> Result<Option<Plan>> {
     if !plan.is::<UnionExec>() {
-        let scan = source(plan, at).and_then(|(scan, at)| replace(scan, at));
-        return scan.map(|scan| streaming(&over(plan, Arc::new(scan))?)).transpose();
+        return replace(plan).map(|scan| streaming(&over(plan, Arc::new(scan))?)).transpose();
     }
     let mut branches = Vec::new();
     for branch in plan.children() {
-        branches.push(with_scans(branch, at, replace)?.unwrap_or_else(|| Arc::clone(branch)));
+        branches.push(with_scans(branch, replace)?.unwrap_or_else(|| Arc::clone(branch)));
     }
     replace_children_if_necessary(Arc::clone(plan), branches).map(Some)
 }
