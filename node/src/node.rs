@@ -22,7 +22,7 @@ use proto::{
     Changed, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, Error, FetchRequest,
     FragmentRequest, FragmentStream, NodeChunks, NodeControl, NodeIdentity, NodeQueries, NodeStatus, NodeTransactions,
     Offer, Publisher, Publishers, ReplicaId, Result, Rng, Round, Shortcut, SqlState, SubTxn, TxnId, TxnOutcome,
-    TxnStep, WriteStream, in_place,
+    TxnStep, WriteStream, cost, in_place,
 };
 use resources::Spill;
 use std::ops::Range;
@@ -224,7 +224,7 @@ enum Way {
 pub(crate) async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T> {
-    let called = tokio::task::spawn_blocking(call).await;
+    let called = tokio::task::spawn_blocking(cost::passed_to_thread(call)).await;
     called.map_err(|error| Error::internal(format!("a call of the store stopped: {error}")))?.map_err(Error::from)
 }
 
@@ -429,7 +429,7 @@ impl NodeChunks for Node {
     }
 
     async fn set_indexes(&self, list: proto::IndexList) -> Result<()> {
-        self.store.set_indexes(list);
+        self.store.set_indexes(list, &exec::key_maker);
         Ok(())
     }
 

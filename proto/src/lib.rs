@@ -20,6 +20,7 @@ mod batch;
 pub mod bucket;
 pub mod budget;
 pub mod copies;
+pub mod cost;
 pub mod data_node;
 pub mod eager;
 pub mod env;

@@ -88,17 +88,24 @@ impl Durations {
     }
 }
 
-/// A gauge whose owner computes it for each scrape. It has no samples while its value is unknown.
+/// A metric whose owner computes it for each scrape. It has no samples while its value is unknown.
 pub struct Sampled {
     name: &'static str,
     help: &'static str,
+    /// `gauge` or `counter`.
+    kind: &'static str,
     /// The labels as they are printed, and the value.
     samples: Vec<(String, f64)>,
 }
 
 impl Sampled {
     pub fn single(name: &'static str, help: &'static str, value: Option<f64>) -> Sampled {
-        Sampled { name, help, samples: value.map(|value| (String::new(), value)).into_iter().collect() }
+        Sampled { name, help, kind: "gauge", samples: value.map(|value| (String::new(), value)).into_iter().collect() }
+    }
+
+    /// As [`Sampled::single`], for a value that only grows.
+    pub fn counter(name: &'static str, help: &'static str, value: Option<f64>) -> Sampled {
+        Sampled { kind: "counter", ..Sampled::single(name, help, value) }
     }
 
     /// One sample for each value of `label`.
@@ -112,7 +119,7 @@ impl Sampled {
             let text = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
             (format!("{{{label}=\"{text}\"}}"), value)
         });
-        Sampled { name, help, samples: samples.collect() }
+        Sampled { name, help, kind: "gauge", samples: samples.collect() }
     }
 }
 
@@ -310,8 +317,8 @@ impl Metrics {
                 Some(self.tier_cache_bytes.value() as f64),
             ),
         ];
-        for Sampled { name, help, samples } in own.iter().chain(sampled) {
-            head(&mut out, name, "gauge", help);
+        for Sampled { name, help, kind, samples } in own.iter().chain(sampled) {
+            head(&mut out, name, kind, help);
             for (labels, value) in samples {
                 let _ = writeln!(out, "{name}{labels} {value}");
             }

@@ -1,12 +1,13 @@
 //! How a function that computes for a long time learns that its query has been dropped.
 //!
 //! Dropping a query aborts its tasks, but a task ends only where it waits. So whoever holds a query also holds a `Wanted`, and
-//! the function asks [`check`]. The tasks that DataFusion starts inherit the flag of the task that starts them, and its `Usage`.
+//! the function asks [`check`]. The tasks that DataFusion starts inherit the flag of the task that starts them, its `Usage`, and the
+//! account that pays for it.
 
 use crate::priority::Usage;
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::future::BoxFuture;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, cost};
 use std::any::Any;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,16 +57,18 @@ type Output = Box<dyn Any + Send>;
 
 impl JoinSetTracer for Inheritance {
     fn trace_future(&self, work: BoxFuture<'static, Output>) -> BoxFuture<'static, Output> {
+        let work = cost::passed_on(work);
         let work: BoxFuture<'static, Output> = match IS_ABANDONED.try_with(Arc::clone) {
             Ok(flag) => Box::pin(IS_ABANDONED.scope(flag, work)),
-            Err(_) => work,
+            Err(_) => Box::pin(work),
         };
         let Some(usage) = Usage::current() else { return work };
         Box::pin(usage.run(work))
     }
 
     fn trace_block(&self, work: Box<dyn FnOnce() -> Output + Send>) -> Box<dyn FnOnce() -> Output + Send> {
-        let Some(usage) = Usage::current() else { return work };
+        let work = cost::passed_to_thread(work);
+        let Some(usage) = Usage::current() else { return Box::new(work) };
         Box::new(move || usage.count(work))
     }
 }

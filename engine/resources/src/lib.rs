@@ -32,6 +32,7 @@ pub mod unread;
 pub mod workers;
 
 pub use admission::{Admission, AdmissionControl};
+pub use priority::thread_time;
 pub use spill::Spill;
 pub use spool::Spool;
 pub use unread::{Unread, bytes_of};

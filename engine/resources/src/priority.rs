@@ -107,7 +107,7 @@ impl Usage {
 }
 
 /// The processor time of the calling thread.
-fn thread_time() -> Duration {
+pub fn thread_time() -> Duration {
     ClockId::CLOCK_THREAD_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from)
 }
 

@@ -9,7 +9,7 @@ use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{Clock, Error, Result, SqlState, in_place, shutdown};
+use proto::{Clock, Error, Result, SqlState, cost, in_place, shutdown};
 use std::cell::Cell;
 use std::future::{Future, pending, poll_fn};
 use std::io;
@@ -67,8 +67,9 @@ impl Workers {
     }
 
     /// Runs until the returned task is dropped. After `stop` the work does not begin, and the task is cut off.
+    /// The caller's account pays for it.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
-        let wanted = Wanted::new();
+        let (wanted, work) = (Wanted::new(), cost::passed_on(Box::pin(work)));
         let running = match &self.low {
             _ if self.is_stopped() => self.handle.spawn(pending()),
             Some(low) => self.handle.spawn(Usage::new(low).run(Box::pin(wanted.scope(work)))),

@@ -66,6 +66,7 @@ pub fn main(build: &'static str) -> ExitCode {
     let given_mask = umask(Mode::S_IRWXG | Mode::S_IRWXO);
     proto::test_mode::off_by_default();
     proto::version::set_build(build);
+    proto::cost::measure_time(resources::thread_time);
     if let Some(dir) = std::env::var_os(uploads::FOLDER_VARIABLE) {
         return uploads::read_as_child(dir.as_ref()).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS);
     }

@@ -1,8 +1,10 @@
 //! What the machine has: memory, as far as this process may take of it (a figure for defaults, never a promise), and
 //! files that it may hold open.
 
+use nix::time::ClockId;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 /// The smaller of the machine's memory and the limits of the control groups this process is in. `None` where the system
 /// does not say.
@@ -24,6 +26,11 @@ pub fn resident_bytes() -> Option<u64> {
 /// The same without the program's code. It is asked for too often to start a program, so it is known only on Linux.
 pub fn anonymous_bytes() -> Option<u64> {
     field_bytes(&std::fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// The processor time that all threads of this process have used.
+pub fn processor_time() -> Option<Duration> {
+    ClockId::CLOCK_PROCESS_CPUTIME_ID.now().ok().map(Duration::from)
 }
 
 /// Segments, connections and what queries spill are open files. Most systems give a process few unless it asks for more.

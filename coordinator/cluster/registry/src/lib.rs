@@ -2,7 +2,7 @@
 //!
 //! `lease` has the server's current `Cluster`, and fetches its mail from the leader. [`failover`] turns the end of a lease into
 //! one error. `sessions` lists the open sessions, `requests` lists and stops those of other servers, and `notifications` has
-//! LISTEN and NOTIFY.
+//! LISTEN and NOTIFY. `statistics` adds up what the statements of all servers have cost.
 //!
 //! Invariants
 //! - A server has at most one living lease, and its mailbox is open before any client uses that lease.
@@ -14,6 +14,7 @@ mod lease;
 mod notifications;
 mod requests;
 mod sessions;
+mod statistics;
 
 pub use notifications::{ChannelChanges, ChannelMark, Subscription};
 pub use requests::{Collected, Signal};
@@ -24,6 +25,7 @@ use parking_lot::Mutex;
 use proto::Error;
 use proto::sql_port::SqlPort;
 use service::Cancels;
+use service::statistics::StatementStatistics;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
@@ -34,6 +36,7 @@ pub struct SessionRegistry {
     server: u64,
     pub port: SqlPort,
     cancels: Arc<Cancels>,
+    statistics: Arc<StatementStatistics>,
     /// That of the latest lease, which may have ended.
     cluster: watch::Sender<Option<Arc<Cluster>>>,
     /// Says why there is no lease.
@@ -48,12 +51,18 @@ pub struct SessionRegistry {
 
 impl SessionRegistry {
     /// From now on, the pids that `cancels` gives out contain the number `server`.
-    pub fn new(server: u64, port: SqlPort, cancels: Arc<Cancels>) -> Arc<SessionRegistry> {
+    pub fn new(
+        server: u64,
+        port: SqlPort,
+        cancels: Arc<Cancels>,
+        statistics: Arc<StatementStatistics>,
+    ) -> Arc<SessionRegistry> {
         cancels.set_server(server);
         Arc::new(SessionRegistry {
             server,
             port,
             cancels,
+            statistics,
             cluster: watch::Sender::new(None),
             refusal: OnceLock::new(),
             mail_task: Mutex::default(),

@@ -324,13 +324,15 @@ fn full() -> Error {
 mod tests {
     use super::*;
     use leader::lease::testing::World;
-    use proto::SystemRng;
     use proto::sql_port::SqlPort;
+    use proto::{ManualClock, SystemRng};
     use service::Cancels;
+    use service::statistics::StatementStatistics;
 
     async fn registry() -> (World, Arc<SessionRegistry>) {
         let (world, cluster, _) = World::with_table(1).await;
-        let registry = SessionRegistry::new(1, SqlPort::default(), Cancels::new(Arc::new(SystemRng)));
+        let statistics = Arc::new(StatementStatistics::new(Arc::new(ManualClock::default())));
+        let registry = SessionRegistry::new(1, SqlPort::default(), Cancels::new(Arc::new(SystemRng)), statistics);
         registry.attach(cluster).await.unwrap();
         (world, registry)
     }

@@ -3,6 +3,7 @@
 //! The server that asks has checked its client's privileges. It answers its own part in the same way as the others do.
 //! All calls fail only when the lease ends.
 
+use crate::statistics::own_statements;
 use crate::{Activity, OpenSession, SessionRegistry};
 use gateway::Cluster;
 use proto::sql_port::SqlPort;
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use service::Notice;
 use service::cancel::server_of;
 use service::console::SAMPLES;
+use service::statistics::Key;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -27,7 +29,7 @@ pub enum Signal {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Question {
+pub(crate) enum Question {
     Activity,
     SessionsIn { database: String },
     ClientsOf { role: String },
@@ -36,6 +38,11 @@ enum Question {
     Signal { pid: i32, signal: Signal },
     Samples { count: usize },
     SqlPort,
+    Statements,
+    Consumers,
+    SlowQueries,
+    Evictions,
+    ResetStatistics { which: Key },
 }
 
 /// What the servers have replied.
@@ -47,13 +54,13 @@ pub struct Collected<T> {
 }
 
 impl<T> Collected<T> {
-    /// For the client, one for each silent server.
-    pub fn warnings(&self) -> Vec<Notice> {
-        let text = |server: &u64| format!("server {server} does not answer, so its sessions are left out");
+    /// For the client, one for each silent server. `consequence` ends the sentence.
+    pub fn warnings(&self, consequence: &str) -> Vec<Notice> {
+        let text = |server: &u64| format!("server {server} does not answer, so {consequence}");
         self.silent.iter().map(|server| Notice::warning(SqlState::WARNING, text(server))).collect()
     }
 
-    fn map<U>(self, combine: impl FnOnce(T) -> U) -> Collected<U> {
+    pub(crate) fn map<U>(self, combine: impl FnOnce(T) -> U) -> Collected<U> {
         Collected { value: combine(self.value), silent: self.silent }
     }
 }
@@ -118,7 +125,7 @@ impl SessionRegistry {
     }
 
     /// Asks one server, or all of them.
-    async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         cluster: &Cluster,
         server: Option<u64>,
@@ -170,6 +177,14 @@ impl SessionRegistry {
             }
             Question::Samples { count } => SAMPLES.latest(count, self.server).into(),
             Question::SqlPort => json!((self.server, self.port)),
+            Question::Statements => json!(own_statements(&self.statistics)),
+            Question::Consumers => json!(self.statistics.consumers()),
+            Question::SlowQueries => json!(self.statistics.slow_queries()),
+            Question::Evictions => json!(self.statistics.evictions()),
+            Question::ResetStatistics { which } => {
+                self.statistics.reset(which);
+                Value::Null
+            }
             Question::Owner { pid } => json!(self.with_session(pid, |session| session.role_name(cluster))),
             Question::Signal { pid, signal: Signal::Cancel } => json!(self.cancels.cancel_backend(pid)),
             Question::Signal { pid, signal: Signal::Terminate } => json!(self.cancels.terminate_backend(pid)),

@@ -110,13 +110,13 @@ impl ParallelParser {
         // The text, and about as much for its columns.
         let buffered = Buffered::new(2 * block.bytes.len());
         let thread = THREADS.acquire().await.expect("it is never closed");
-        let parsing = tokio::task::spawn_blocking(move || {
+        let parsing = tokio::task::spawn_blocking(proto::cost::passed_to_thread(move || {
             let _thread = thread;
             let mut batches = Vec::new();
             parser.parse(&block, &mut batches)?;
             batches.extend(parser.take()?);
             Ok((parser, batches))
-        });
+        }));
         self.under_way.push_back((parsing, buffered));
         Ok(())
     }

@@ -50,7 +50,7 @@ pub use registry::{Activity, ActivityDetails};
 pub use relations::{constraint_oid, sequence_rows};
 pub use schema::is_system_schema;
 pub use system::{
-    Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, Role, Schema, SlowQuery,
+    Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor, Role, Schema,
     SystemCatalog, View,
 };
 pub use table::relation;

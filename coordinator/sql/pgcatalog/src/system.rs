@@ -15,7 +15,7 @@ use proto::{ChunkStats, ReplicaId, Result, TableId};
 use registry::Activity;
 use service::Statements;
 use service::access::Line;
-use service::statistics::StatementStatistics;
+use service::statistics::{Consumer, DatabaseStatistics, Entry, Key, SlowQuery, Totals};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tree::Stored;
@@ -381,7 +381,11 @@ pub trait SystemCatalog: Send + Sync {
     fn replicas(&self, _tables: &[TableId]) -> HashMap<ReplicaId, (ListedReplica, Option<ChunkStats>)> {
         HashMap::new()
     }
-    /// Those that the user may see.
+    /// Those of all servers that the user may see.
+    fn consumers(&self) -> Vec<(Consumer, Totals)> {
+        Vec::new()
+    }
+    /// Those of all servers that the user may see.
     fn slow_queries(&self) -> Vec<SlowQuery> {
         Vec::new()
     }
@@ -393,7 +397,16 @@ pub trait SystemCatalog: Send + Sync {
     fn cluster(&self) -> Option<&Cluster> {
         None
     }
-    fn statement_statistics(&self) -> Option<&StatementStatistics> {
+    /// Those of this server.
+    fn database_statistics(&self) -> Option<&DatabaseStatistics> {
+        None
+    }
+    /// The statistics of all roles on all servers.
+    fn statements(&self) -> Vec<(Key, Entry)> {
+        Vec::new()
+    }
+    /// The row of `pg_stat_statements_info`.
+    fn evictions(&self) -> Option<(u64, i64)> {
         None
     }
     /// Whether the user is a superuser or has the privileges of `pg_read_all_stats`.
@@ -472,13 +485,4 @@ fn type_oid(ty: &str) -> u32 {
         table if table.starts_with("TABLE(") => PgType::Record.oid(),
         other => PgType::parse(other).map_or(0, |ty| ty.oid()),
     }
-}
-
-#[derive(Debug, Clone)]
-pub struct SlowQuery {
-    pub user: String,
-    pub database: String,
-    pub text: Arc<str>,
-    pub started_us: i64,
-    pub duration: std::time::Duration,
 }

@@ -77,18 +77,21 @@ impl CatalogTable for Table {
 }
 
 impl Table {
-    /// `pg_class.reltuples`. The nodes are asked only by a statement that reads the column.
+    /// `pg_class.reltuples` or `n_live_tup`. The nodes are asked only by a statement that reads the column.
     fn row_counts(&self, part: &Part, ty: &PgType) -> Result<ArrayRef> {
         let oids = part.rows.iter().map(|row| row[0].as_int().unwrap_or(0) as u32).collect::<Vec<_>>();
         let counts = self.catalogs.system().row_counts(&oids);
-        let values = oids.iter().map(|oid| Value::Float(counts.get(oid).map_or(-1.0, |rows| *rows as f64)));
+        let values = oids.iter().map(|oid| match ty {
+            PgType::Int8 => counts.get(oid).map_or(Value::Null, |rows| Value::Int(*rows as i64)),
+            _ => Value::Float(counts.get(oid).map_or(-1.0, |rows| *rows as f64)),
+        });
         super::column(&values.collect::<Vec<_>>(), ty)
     }
 
     fn array(&self, part: &Part, column: usize) -> Result<ArrayRef> {
         let Some(position) = column.checked_sub(self.def.columns.len()) else {
             let own = &self.def.columns[column];
-            return if self.def.name == "pg_class" && own.name == "reltuples" {
+            return if matches!(own.name.as_str(), "reltuples" | "n_live_tup") {
                 self.row_counts(part, &own.ty)
             } else {
                 part.array(self.def, column)

@@ -27,6 +27,9 @@ fn kind(statement: &Statement) -> Kind {
         ) => Kind::Rights,
         Statement::Ddl(ddl) if matches!(**ddl, DdlStmt::Truncate(_)) => Kind::Change,
         Statement::Copy(copy) if copy.is_from => Kind::Change,
+        Statement::Explain(explain) if explain.options.iter().any(|it| it.name == "analyze") => {
+            kind(&explain.statement)
+        }
         Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => Kind::Change,
         Statement::Ddl(_) | Statement::Backup(_) | Statement::Maintenance(_) | Statement::ConstraintsSet { .. } => {
             Kind::Definition

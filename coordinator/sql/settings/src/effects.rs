@@ -84,6 +84,7 @@ pub(super) fn of_recorded(name: &str) -> Effect {
         "session_replication_role" => Plans(|settings, value, _| settings.is_replica = value == "replica"),
         "check_function_bodies"
         | "client_connection_check_interval"
+        | "log_min_duration_statement"
         | "log_statement"
         | "tcp_keepalives_count"
         | "tcp_keepalives_idle"

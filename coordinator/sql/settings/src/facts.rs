@@ -5,8 +5,12 @@ use super::{IDEMPOTENCY_KEY, Variables, all_definitions};
 use definitions::Settings;
 use proto::{Result, Shortcuts};
 use service::TcpSettings;
+use std::sync::Arc;
 use std::time::Duration;
 use types::{Styles, TimeContext, TimeZone};
+
+/// So much of `application_name` is kept in statistics and logs, as in PostgreSQL.
+const APPLICATION_BYTES_MAX: usize = 63;
 
 /// A transaction's isolation level, and whether it is read-only and deferrable.
 type Modes = (String, bool, bool);
@@ -20,6 +24,8 @@ pub(super) struct Facts {
     transaction_timeout: Option<Duration>,
     idle_in_transaction_timeout: Option<Duration>,
     idle_timeout: Option<Duration>,
+    application: Arc<str>,
+    logged_from: Option<Duration>,
     tcp: TcpSettings,
     commits_asynchronously: bool,
     has_key: bool,
@@ -45,6 +51,7 @@ impl Facts {
                 apply(&mut settings, variables.stored(definition), variables);
             }
         }
+        let application = variables.raw("application_name");
         Facts {
             zone: TimeZone::of_session(&settings.time_zone),
             settings,
@@ -53,6 +60,8 @@ impl Facts {
             transaction_timeout: limit("transaction_timeout"),
             idle_in_transaction_timeout: limit("idle_in_transaction_session_timeout"),
             idle_timeout: limit("idle_session_timeout"),
+            application: application[..application.floor_char_boundary(APPLICATION_BYTES_MAX)].into(),
+            logged_from: variables.raw("log_min_duration_statement").parse().ok().map(Duration::from_millis),
             tcp: TcpSettings {
                 keepalives_idle: seconds("tcp_keepalives_idle"),
                 keepalives_interval: seconds("tcp_keepalives_interval"),
@@ -114,6 +123,16 @@ impl Variables {
     pub fn times(&self, now_us: i64) -> Result<TimeContext> {
         let Facts { zone, settings, .. } = self.facts();
         Ok(TimeContext { zone: zone.clone()?, styles: settings.styles, now_us })
+    }
+
+    /// The `application_name` for statistics and logs.
+    pub fn application(&self) -> &Arc<str> {
+        &self.facts().application
+    }
+
+    /// A statement that takes so long is logged.
+    pub fn logged_from(&self) -> Option<Duration> {
+        self.facts().logged_from
     }
 
     pub fn statement_timeout(&self) -> Option<Duration> {

@@ -15,7 +15,7 @@ use gateway::Cluster;
 use lowering::Surroundings;
 use parking_lot::Mutex;
 use pgcatalog::privileges::HiddenKeys;
-use planner::{Bindable, Engine, Prepared, Relation};
+use planner::{Analysis, Bindable, Engine, Prepared, Relation};
 use proto::{OwnChanges, Result, Shortcuts, TableId};
 use resources::Spool;
 use service::{OutputColumn, RowStream};
@@ -167,7 +167,12 @@ impl dyn Context {
 pub struct QueryPlan {
     pub prepared: Prepared,
     pub columns: Vec<OutputColumn>,
+    /// It is set if the query belongs to a write under EXPLAIN ANALYZE.
+    pub analysis: Option<AnalysisSlot>,
 }
+
+/// Where a query leaves the analysis of its latest run.
+pub type AnalysisSlot = Arc<Mutex<Option<Analysis>>>;
 
 impl QueryPlan {
     pub fn params(&self) -> Vec<PgType> {

@@ -8,7 +8,7 @@
 //!    views), keeps them for `returning`, and stages them, through `change_buffer` if rows are removed.
 //! 4. `constraints/` checks foreign keys and exclusion constraints, and AFTER triggers fire.
 //!
-//! A `batch` takes the same way for many executions of one statement at once.
+//! A `batch` takes the same way for many executions of one statement at once. `analysis` prepares a plan for EXPLAIN.
 //!
 //! Invariants
 //! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start, so it can
@@ -19,6 +19,7 @@
 //!   is alone in its transaction may leave that to the commit.
 //! - A shortcut names the [`definitions::Demand`]s that it can meet, and declines all others.
 
+mod analysis;
 mod assign;
 mod basis;
 mod batch;
@@ -48,7 +49,8 @@ pub use constraints::{
     timing::set_constraints, validate,
 };
 pub use context::{
-    Circumstances, ComputedRows, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State, Undo, View,
+    AnalysisSlot, Circumstances, ComputedRows, Context, DirectRead, LocalRelations, QueryPlan, Reply, Scope, State,
+    Undo, View,
 };
 pub use event::{Changes, Progress};
 pub use expressions::{RowExpressions, schema_of};

@@ -435,7 +435,12 @@ pub async fn renew(
 pub async fn plan_again(session: &mut Session, statement: &Statement, prepared: &WritePlan) -> Result<WritePlan> {
     proto::mark!("retry: a write is planned again");
     let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
-    let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables, Way::Shortest)).await?;
+    let analysis = prepared.main_query().and_then(|query| query.analysis.as_ref());
+    let way = if analysis.is_some() { Way::Query } else { Way::Shortest };
+    let mut plan = Box::pin(prepare(session, statement, &declared, &prepared.variables, way)).await?;
+    if let Some(slot) = analysis {
+        plan.analyze_into(slot);
+    }
     if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
         return Err(Error::result_changed());
     }

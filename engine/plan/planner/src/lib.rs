@@ -57,7 +57,7 @@ pub use context::{
     Aggregates, Allowed, CatalogTable, Dependencies, Effort, Key, Nodes, QueryContext, Relation, Relations, Restricted,
 };
 pub use continuous::{Layout, Maintenance, Series, SeriesKey};
-pub use engine::{Engine, Memory, Prepared, QueryResult};
+pub use engine::{Analysis, Engine, Memory, Prepared, QueryResult};
 pub use exchange::direct::{Direct, TextForm};
 pub use explain::{ExplainOptions, Explained, PlanNode, Value};
 pub use prepare::OutputColumn;

@@ -199,8 +199,7 @@ impl Executor {
         let metrics = stream::once(async move {
             let elapsed = clock.elapsed().saturating_sub(started);
             METRICS.fragments.add(elapsed);
-            let elapsed_us = elapsed.as_micros() as u64;
-            Ok(FragmentMessage::Metrics(fragment_metrics(plan.as_ref(), elapsed_us).encode(), None))
+            Ok(last_message(&fragment_metrics(plan.as_ref(), elapsed.as_micros() as u64)))
         });
         let end = stream::poll_fn(move |_| if kept.is_some() { Poll::Pending } else { Poll::Ready(None) });
         Ok(with_reports(batches, reports).chain(metrics).chain(end).boxed())
@@ -212,7 +211,7 @@ impl Executor {
         let run = || known.in_pipeline(|pipeline| pipeline.run(request, self.store.as_ref(), self.clock.as_ref()));
         let (rows, metrics) = request.shortcuts.attempt(Shortcut::Pipelines, run)?;
         METRICS.fragments.add(Duration::from_micros(metrics.elapsed_us));
-        let end = FragmentMessage::Metrics(metrics.encode(), None);
+        let end = last_message(&metrics);
         Some(stream::iter(rows.map(FragmentMessage::Batch).into_iter().chain([end]).map(Ok)).boxed())
     }
 
@@ -224,7 +223,7 @@ impl Executor {
         let FetchRequest { snapshot, exchange, stream, .. } = *request;
         let published = self.published.exchanges.take(snapshot, exchange, stream)?;
         let end = FragmentMetrics { elapsed_us: 0, operators: Vec::new() };
-        let end = stream::once(async move { Ok(FragmentMessage::Metrics(end.encode(), None)) });
+        let end = stream::once(async move { Ok(last_message(&end)) });
         Ok(messages(published).chain(end).boxed())
     }
 
@@ -274,6 +273,12 @@ impl Executor {
         }
         Ok(decoded)
     }
+}
+
+/// The fragment's account is charged now, because its balance leaves with this message.
+fn last_message(metrics: &FragmentMetrics) -> FragmentMessage {
+    proto::cost::add(metrics.cost());
+    FragmentMessage::Metrics(metrics.encode(), None)
 }
 
 fn has_other_zones(request: &FragmentRequest) -> bool {

@@ -2,6 +2,7 @@
 //! first use and remade after a loss. After its first `hello`, a `GrpcNode` reaches only the process that answered it.
 
 use super::channel::{PUBLISHED_WINDOW_BYTES, STREAM_WINDOW_BYTES, channel, endpoint};
+use super::costs::pay;
 use super::group_commit::GroupCommit;
 use super::multiplex::{Multiplexer, REQUEST_BYTES_MAX};
 use super::process::{KnownProcess, NodeClient};
@@ -206,7 +207,8 @@ impl NodeTransactions for GrpcNode {
             };
         }
         let reply = self.client().stage(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
-        Ok(CommitSeq(reply.into_inner().predecessor))
+        pay(reply.get_ref().cost);
+        Ok(CommitSeq(reply.get_ref().predecessor))
     }
 
     async fn change(&self, txn: TxnId, sub: SubTxn, continues: bool, write: ChunkWrite) -> Result<Option<Changed>> {
@@ -264,7 +266,8 @@ impl NodeTransactions for GrpcNode {
         }
         // It takes long or has to wait, and keeps nobody else.
         let request = checked(convert::stage_to(txn, sub, false, writes))?;
-        self.client().stage_and_prepare(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
+        let reply = self.client().stage_and_prepare(request).await;
+        pay(reply.map_err(|s| error::from_status(s, Reaction::Abort))?.get_ref().cost);
         Ok(())
     }
 
@@ -465,6 +468,7 @@ fn decoded(messages: Messages, traffic: Traffic) -> impl futures::Stream<Item = 
                     state.traffic.answer_bytes += message.len() as u64;
                     let message = v1::FragmentMessage::decode(message)
                         .map_err(|error| retry(Status::internal(error.to_string())))?;
+                    pay(message.cost);
                     let batches = state.decoder.decode(message.ipc)?;
                     state.ready.extend(batches.into_iter().map(FragmentMessage::Batch));
                     if message.memory > 0 {

@@ -2,6 +2,7 @@
 //! together, and their node syncs its log once for them. Who finds a call free goes at once and alone; who comes while all
 //! are under way goes with the others that do, when one of them has ended.
 
+use super::costs::pay;
 use super::multiplex::{Failed, Multiplexer, REQUEST_BYTES_MAX};
 use super::process::NodeClient;
 use super::v1::call::Request;
@@ -78,13 +79,9 @@ impl GroupCommit {
 
     async fn call(&self, request: v1::StepAllRequest) -> Result<v1::StepAllReply, Failed> {
         if request.encoded_len() > REQUEST_BYTES_MAX {
-            return self
-                .client
-                .clone()
-                .step_all(request)
-                .await
-                .map(tonic::Response::into_inner)
-                .map_err(Failed::Broken);
+            let reply = self.client.clone().step_all(request).await.map_err(Failed::Broken)?.into_inner();
+            pay(reply.cost);
+            return Ok(reply);
         }
         match self.small_calls.call(Request::StepAll(request)).await? {
             Some(Answer::Stepped(reply)) => Ok(reply),

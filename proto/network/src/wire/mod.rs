@@ -7,6 +7,7 @@ mod channel;
 mod client;
 mod connection;
 mod convert;
+mod costs;
 mod error;
 mod flight;
 mod framed;

@@ -5,6 +5,7 @@
 //! - A call means what it would by itself. Calls are not ordered; when the stream breaks, each fails as if its connection had.
 //! - Calls and replies are small, so that none holds up the others.
 
+use super::costs::{cost_to, pay};
 use super::process::NodeClient;
 use super::v1::{Call, CallReply, call, call_reply};
 use super::{convert, error, server, v1};
@@ -12,7 +13,7 @@ use futures::future::{BoxFuture, join_all};
 use futures::{FutureExt, Stream, StreamExt, stream};
 use parking_lot::Mutex;
 use proto::data_node::{Changed, DataNode, FragmentMessage, FragmentRequest};
-use proto::{Clock, Error, Reaction, SubTxn, SystemClock, in_place, ipc};
+use proto::{Clock, Error, Reaction, SubTxn, SystemClock, cost, in_place, ipc};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +47,7 @@ struct CallStream {
 #[derive(Default)]
 struct Callers {
     last_id: u64,
-    waiting: HashMap<u64, oneshot::Sender<Option<call_reply::Answer>>>,
+    waiting: HashMap<u64, oneshot::Sender<CallReply>>,
     /// Why no reply will come any more.
     broken: Option<Status>,
 }
@@ -75,7 +76,11 @@ impl Multiplexer {
         };
         // A stream that takes no more calls is about to break.
         stream.calls.send(Call { id: waiting.id, request: Some(request) }).await.ok();
-        match replied.await {
+        let answer = replied.await.map(|reply| {
+            pay(reply.cost);
+            reply.answer
+        });
+        match answer {
             Ok(Some(call_reply::Answer::Failure(failure))) => Err(Failed::Refused(error::from_failure(failure))),
             Ok(answer) => Ok(answer),
             Err(_) => Err(Failed::Broken(stream.callers.lock().broken.clone().unwrap_or_else(ended))),
@@ -164,10 +169,10 @@ fn outgoing(queued: mpsc::Receiver<Call>, callers: Arc<Mutex<Callers>>) -> impl 
 async fn deliver(mut replies: Streaming<CallReply>, callers: &Mutex<Callers>) -> Status {
     loop {
         match replies.message().await {
-            Ok(Some(CallReply { id, answer })) => {
-                if let Some(caller) = callers.lock().waiting.remove(&id) {
+            Ok(Some(reply)) => {
+                if let Some(caller) = callers.lock().waiting.remove(&reply.id) {
                     // Who does not wait any more finds out otherwise.
-                    drop(caller.send(answer));
+                    drop(caller.send(reply));
                 }
             }
             Ok(None) => return ended(),
@@ -202,19 +207,21 @@ fn started(node: &Arc<dyn DataNode>, calls: Vec<Call>) -> impl Stream<Item = Box
             matches!(request, Some(call::Request::Execute(_) | call::Request::StepAll(_))),
             matches!(request, Some(call::Request::Stage(_) | call::Request::Change(_))),
         );
-        let mut answer =
-            answer(Arc::clone(node), request, arrival.clone()).map(|answer| answer.unwrap_or_else(failure)).boxed();
+        let mut reply = cost::measured(answer(Arc::clone(node), request, arrival.clone()).boxed())
+            .map(move |(answer, cost)| CallReply { id, answer: answer.unwrap_or_else(failure), cost: cost_to(cost) })
+            .boxed();
         if !stays {
             let (done, outcome) = oneshot::channel();
-            let work = answer.map(|answer| drop(done.send(answer)));
+            let work = reply.map(|reply| drop(done.send(reply)));
             if is_stage {
                 stages.push(work);
             } else {
                 tokio::spawn(work);
             }
-            answer = outcome.map(|outcome| outcome.unwrap_or_else(|_| failure(cut_short()))).boxed();
+            let lost = move |_| CallReply { id, answer: failure(cut_short()), cost: None };
+            reply = outcome.map(move |outcome| outcome.unwrap_or_else(lost)).boxed();
         }
-        replies.push(answer.map(move |answer| CallReply { id, answer }).boxed());
+        replies.push(reply);
     }
     if !stages.is_empty() {
         tokio::spawn(join_all(stages));
@@ -241,7 +248,7 @@ async fn answer(
         call::Request::Stage(request) => {
             let convert::Stage { txn, sub, continues, writes } = convert::stage_from(request)?;
             let predecessor = node.stage(txn, sub, continues, writes).await?.0;
-            Ok(Some(call_reply::Answer::Staged(v1::StageReply { predecessor })))
+            Ok(Some(call_reply::Answer::Staged(v1::StageReply { predecessor, cost: None })))
         }
         call::Request::Change(request) => {
             let convert::Stage { txn, sub, continues, mut writes } = convert::stage_from(request)?;

@@ -1,6 +1,7 @@
 //! The gRPC face of a node: unpack, call the `DataNode` or `Publisher`, pack.
 
 use super::convert::Stage;
+use super::costs::cost_to;
 use super::framed::{self, Framed, Pieces};
 use super::listener::serve;
 use super::members::{members, only};
@@ -18,6 +19,7 @@ use hyper::server::conn::http2::Builder;
 use prost::Message;
 use proto::boxed;
 use proto::copies::Publication;
+use proto::cost::{self, Account, Cost};
 use proto::data_node::{DataNode, FragmentMessage, FragmentStream};
 use proto::ipc::BatchEncoder;
 use proto::tier::SetAccess;
@@ -25,6 +27,7 @@ use proto::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, Publisher, Rea
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -46,6 +49,8 @@ const IPC_KEY: u64 = (1 << 3) | 2;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A short fragment is done within it.
 const FIRST_WAIT: Duration = Duration::from_millis(5);
+/// How often a running fragment reports its cost. One that is cancelled sends no last message.
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Serves `node` on `listener` until `shutdown` completes; calls under way are finished first. With TLS, coordinators may call
 /// the `DataNode`, and data nodes the `Publisher`.
@@ -161,8 +166,8 @@ impl Service for Adapter<dyn DataNode> {
     async fn stage(&self, request: Request<v1::StageRequest>) -> Reply<v1::StageReply> {
         let Stage { txn, sub, continues, writes } =
             convert::stage_from(request.into_inner()).map_err(error::to_status)?;
-        let predecessor = self.node.stage(txn, sub, continues, writes).await.map_err(error::to_status)?;
-        Ok(Response::new(v1::StageReply { predecessor: predecessor.0 }))
+        let (staged, cost) = cost::measured(self.node.stage(txn, sub, continues, writes)).await;
+        Ok(Response::new(v1::StageReply { predecessor: staged.map_err(error::to_status)?.0, cost: cost_to(cost) }))
     }
 
     type MultiplexStream = BoxStream<'static, Result<v1::CallReply, Status>>;
@@ -173,13 +178,16 @@ impl Service for Adapter<dyn DataNode> {
         Ok(Response::new(multiplex::serve(Arc::clone(&self.node), request.into_inner(), stopping.boxed())))
     }
 
-    async fn stage_and_prepare(&self, request: Request<v1::StageRequest>) -> Reply<v1::Empty> {
+    async fn stage_and_prepare(&self, request: Request<v1::StageRequest>) -> Reply<v1::StageReply> {
         let Stage { txn, sub, writes, .. } = convert::stage_from(request.into_inner()).map_err(error::to_status)?;
-        empty(self.node.stage_and_prepare(txn, sub, writes).await)
+        let (prepared, cost) = cost::measured(self.node.stage_and_prepare(txn, sub, writes)).await;
+        prepared.map_err(error::to_status)?;
+        Ok(Response::new(v1::StageReply { predecessor: 0, cost: cost_to(cost) }))
     }
 
     async fn step_all(&self, request: Request<v1::StepAllRequest>) -> Reply<v1::StepAllReply> {
-        step_all(self.node.as_ref(), request.into_inner()).await.map(Response::new).map_err(error::to_status)
+        let (reply, cost) = cost::measured(Box::pin(step_all(self.node.as_ref(), request.into_inner()))).await;
+        Ok(Response::new(v1::StepAllReply { cost: cost_to(cost), ..reply.map_err(error::to_status)? }))
     }
 
     async fn abort(&self, request: Request<v1::TxnRequest>) -> Reply<v1::Empty> {
@@ -198,8 +206,9 @@ impl Service for Adapter<dyn DataNode> {
     async fn execute(&self, request: Request<v1::FragmentRequest>) -> Reply<Self::ExecuteStream> {
         let fragment = convert::fragment_from(request.into_inner()).map_err(error::to_status)?;
         let answers = fragment.shuffle.publishes.is_none();
-        let stream = self.node.execute(fragment).await.map_err(error::to_status)?;
-        let mut answer = Box::pin(encoded(stream).peekable());
+        let account = Account::default();
+        let stream = account.clone().charging(self.node.execute(fragment)).await.map_err(error::to_status)?;
+        let mut answer = Box::pin(encoded(stream, account).peekable());
         if answers {
             // What is ready by then leaves with the headers, in one piece.
             let _ = tokio::time::timeout(FIRST_WAIT, answer.as_mut().peek()).await;
@@ -338,8 +347,9 @@ impl PublisherService for Adapter<dyn Publisher> {
 
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Reply<Self::FetchStream> {
         let request = convert::fetch_from(request.into_inner()).map_err(error::to_status)?;
-        let stream = self.node.fetch(request).await.map_err(error::to_status)?;
-        Ok(framed::reply(encoded(stream).boxed()))
+        let account = Account::default();
+        let stream = account.clone().charging(self.node.fetch(request)).await.map_err(error::to_status)?;
+        Ok(framed::reply(encoded(stream, account).boxed()))
     }
 
     type FetchCopyStream = BoxStream<'static, Result<v1::Frame, Status>>;
@@ -358,28 +368,43 @@ pub(super) async fn step_all(node: &dyn DataNode, request: v1::StepAllRequest) -
         Ok(done) => v1::RoundOutcome { done, failure: None },
         Err(error) => v1::RoundOutcome { done: false, failure: Some(error::to_failure(error)) },
     };
-    Ok(v1::StepAllReply { outcomes: node.step_all(rounds).await.into_iter().map(outcome).collect() })
+    Ok(v1::StepAllReply { outcomes: node.step_all(rounds).await.into_iter().map(outcome).collect(), cost: None })
 }
 
 /// Wire messages of each batch; the IPC schema rides with the first, the end of the IPC stream with the metrics.
-fn encoded(stream: FragmentStream) -> impl Stream<Item = Result<Pieces, Status>> {
+/// `account` is that of the fragment.
+fn encoded(mut stream: FragmentStream, account: Account) -> impl Stream<Item = Result<Pieces, Status>> {
     let mut encoder: Option<BatchEncoder> = None;
-    stream.map(move |message| message.and_then(|message| packed(message, &mut encoder)).map_err(error::to_status))
+    let mut pause = Box::pin(tokio::time::sleep(REPORT_INTERVAL));
+    futures::stream::poll_fn(move |context| {
+        while pause.poll_unpin(context).is_ready() {
+            pause.set(tokio::time::sleep(REPORT_INTERVAL));
+            let cost = account.take();
+            if cost != Cost::default() {
+                return Poll::Ready(Some(Ok(alone(&v1::FragmentMessage { cost: cost_to(cost), ..<_>::default() }))));
+            }
+        }
+        account.charge(|| {
+            let message = std::task::ready!(stream.poll_next_unpin(context));
+            let pieces = message.map(|message| message.and_then(|message| packed(message, &mut encoder, &account)));
+            Poll::Ready(pieces.map(|pieces| pieces.map_err(error::to_status)))
+        })
+    })
 }
 
-fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>) -> proto::Result<Pieces> {
+fn alone(message: &v1::FragmentMessage) -> Pieces {
+    let mut pieces = Pieces::default();
+    pieces.push_message(&message.encode_to_vec(), Pieces::default());
+    pieces
+}
+
+fn packed(message: FragmentMessage, encoder: &mut Option<BatchEncoder>, account: &Account) -> proto::Result<Pieces> {
     match message {
         FragmentMessage::Metrics(metrics, _) => {
             let ipc = encoder.take().map(BatchEncoder::finish).transpose()?.unwrap_or_default();
-            let mut last = Pieces::default();
-            last.push_message(&v1::FragmentMessage { ipc, metrics, memory: 0 }.encode_to_vec(), Pieces::default());
-            Ok(last)
+            Ok(alone(&v1::FragmentMessage { ipc, metrics, memory: 0, cost: cost_to(account.take()) }))
         }
-        FragmentMessage::Memory(share) => {
-            let (mut pieces, report) = (Pieces::default(), v1::FragmentMessage { memory: share.0, ..<_>::default() });
-            pieces.push_message(&report.encode_to_vec(), Pieces::default());
-            Ok(pieces)
-        }
+        FragmentMessage::Memory(share) => Ok(alone(&v1::FragmentMessage { memory: share.0, ..<_>::default() })),
         FragmentMessage::Batch(batch) => {
             let encoder = match encoder {
                 Some(encoder) => encoder,
@@ -426,7 +451,9 @@ mod tests {
         };
         let (long, short) = (batch(2 * PART_BYTES), batch(1));
         let mut encoder = None;
-        let mut packed = |batch: &RecordBatch| packed(FragmentMessage::Batch(batch.clone()), &mut encoder).unwrap();
+        let account = Account::default();
+        let mut packed =
+            |batch: &RecordBatch| packed(FragmentMessage::Batch(batch.clone()), &mut encoder, &account).unwrap();
         let messages = [packed(&long), packed(&short)].map(Pieces::decoded::<v1::FragmentMessage>);
         assert_eq!(messages.each_ref().map(Vec::len), [3, 1]);
         let mut decoder = BatchDecoder::default();

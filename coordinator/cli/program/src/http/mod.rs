@@ -6,6 +6,7 @@ pub mod health;
 pub mod safe_to_stop;
 pub mod uploads;
 
+use crate::machine;
 use crate::serve::{Stop, bind, guard_address};
 use axum::Router;
 use axum::http::StatusCode;
@@ -13,6 +14,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use network::tls::Tls;
 use proto::metrics::{METRICS, Sampled};
+use proto::{Clock, SystemClock};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -49,6 +51,24 @@ fn readiness(condition: &dyn Condition) -> (StatusCode, String) {
     }
 }
 
+/// These have the names that Prometheus' client libraries give them.
+fn process_metrics(started_us: i64) -> [Sampled; 3] {
+    let (time, bytes) = (machine::processor_time(), machine::resident_bytes());
+    [
+        Sampled::counter(
+            "process_cpu_seconds_total",
+            "Processor time of the process.",
+            time.map(|it| it.as_secs_f64()),
+        ),
+        Sampled::single("process_resident_memory_bytes", "Resident memory of the process.", bytes.map(|it| it as f64)),
+        Sampled::single(
+            "process_start_time_seconds",
+            "When the process opened this port, in seconds since 1970.",
+            Some(started_us as f64 / 1e6),
+        ),
+    ]
+}
+
 /// Serves until stopped. `None` without an address.
 ///
 /// # Errors
@@ -66,6 +86,7 @@ pub async fn serve(
     let listener = bind(address, "--http-addr").await?;
     let address = listener.local_addr()?;
     let [ready, leader, counted] = [0; 3].map(|_| Arc::clone(&condition));
+    let started_us = SystemClock::new().now_us();
     let routes = more
         .route("/livez", get(|| async { answer(true, "alive") }))
         .route("/readyz", get(move || async move { readiness(ready.as_ref()) }))
@@ -73,7 +94,8 @@ pub async fn serve(
         .route(
             "/metrics",
             get(move || async move {
-                let text = METRICS.text(&counted.gauges());
+                let sampled = counted.gauges().into_iter().chain(process_metrics(started_us)).collect::<Vec<_>>();
+                let text = METRICS.text(&sampled);
                 ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
             }),
         );

@@ -25,6 +25,7 @@ use cluster::leader::Stage;
 use cluster::runtime::spawn;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
+use proto::cost::passed_on;
 use proto::{
     ChunkWrite, Error, NodeName, NodeTransactions, Reaction, Result, Shortcuts, SqlState, SubTxn, TxnId, WriteKind,
     failpoint,
@@ -149,7 +150,8 @@ impl Lane {
             }
         };
         let is_awaited = is_brief || !continues;
-        self.under_way.push_back(if is_awaited { Call::Awaited(call.boxed()) } else { Call::Spawned(spawn(call)) });
+        let call = call.boxed();
+        self.under_way.push_back(if is_awaited { Call::Awaited(call) } else { Call::Spawned(spawn(passed_on(call))) });
         Ok(())
     }
 

@@ -217,7 +217,7 @@ impl Flight {
     ) -> Result<T> {
         let gone = CancellationToken::new();
         let guard = gone.clone().drop_guard();
-        let done = tokio::spawn(work(gone)).await;
+        let done = tokio::spawn(proto::cost::Account::default().charging(work(gone))).await;
         guard.disarm();
         done.map_err(|_| Error::internal("a statement stopped on an internal error"))?
     }

@@ -179,7 +179,7 @@ impl Http {
         let waiting = gone.clone().drop_guard();
         let (lines, sent) = Lines::channel();
         let is_promql = matches!(endpoint, Endpoint::Promql(_) | Endpoint::Console(Call::Promql(_)));
-        let answered = tokio::spawn(async move {
+        let answering = Box::pin(async move {
             let (head, body) = request.into_parts();
             let request = Request(head);
             let (login, database) = self.log_in(endpoint, &request, &origin).await?;
@@ -226,6 +226,7 @@ impl Http {
             client.worker.close().await;
             answered
         });
+        let answered = tokio::spawn(proto::cost::Account::default().charging(answering));
         let answer = async move {
             let _waiting = waiting;
             answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?

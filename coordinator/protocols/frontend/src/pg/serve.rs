@@ -100,7 +100,8 @@ pub async fn serve(
             Some(ended) = clients.join_next() => report_panic(ended),
             accepted = listener.accept() => match accepted {
                 Ok((socket, peer)) => {
-                    clients.spawn(proto::eager::eager(Arc::clone(&server).client(socket, peer, shutdown.child_token())));
+                    let client = proto::eager::eager(Arc::clone(&server).client(socket, peer, shutdown.child_token()));
+                    clients.spawn(proto::cost::Account::default().charging(Box::pin(client)));
                 }
                 Err(error) => {
                     tracing::error!(%error, "cannot accept a connection");

@@ -1,91 +1,59 @@
-//! Follows one statement to its end, which may be the last row of a stream or of a COPY. It counts the statement if it
-//! succeeds, and notes meanwhile when the statement waits for its client.
+//! Follows one statement to its end, which may be the last row of a stream or of a COPY. It counts the statement then, and notes
+//! meanwhile when the statement waits for its client.
 
-use super::{Counter, Key, StatementStatistics, query_id};
+use super::{Counter, Key, SessionStatistics, SessionWait, Started, Totals, query_id};
 use crate::{BatchSink, CopyFormat, CopySink, Outcome, OutputColumn, Tag};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-use parking_lot::Mutex;
 use proto::Result;
+use proto::cost::Account;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// `wait_event_type` and `wait_event` of `pg_stat_activity`.
-pub type WaitEvent = (&'static str, &'static str);
-
-/// What a session's statement waits for, as far as the cluster does not know it. Clones share the value.
-#[derive(Debug, Clone, Default)]
-pub struct SessionWait(Arc<Mutex<Option<WaitEvent>>>);
-
-impl SessionWait {
-    pub const CLIENT_READ: WaitEvent = ("Client", "ClientRead");
-    pub const CLIENT_WRITE: WaitEvent = ("Client", "ClientWrite");
-    pub const QUEUE: WaitEvent = ("IPC", "QueryQueue");
-    pub const SLEEP: WaitEvent = ("Timeout", "PgSleep");
-
-    pub fn get(&self) -> Option<WaitEvent> {
-        *self.0.lock()
-    }
-
-    pub fn set(&self, event: Option<WaitEvent>) {
-        *self.0.lock() = event;
-    }
-}
-
-/// A statement that has started. Dropping it counts nothing.
+/// A statement that has started. If it is dropped before it is finished, it has failed.
 pub struct Execution {
-    statistics: Arc<StatementStatistics>,
-    key: Key,
-    sql: Arc<str>,
-    wait: SessionWait,
+    session: Arc<SessionStatistics>,
+    statement: Started,
+    /// It also pays for the rows that another task sends or receives.
+    account: Account,
     started: Duration,
-}
-
-impl StatementStatistics {
-    pub fn start(self: &Arc<Self>, key: Key, sql: Arc<str>, wait: SessionWait) -> Execution {
-        Execution { statistics: Arc::clone(self), key, sql, wait, started: self.clock.elapsed() }
-    }
+    has_ended: bool,
 }
 
 impl Execution {
-    /// The statement has succeeded `calls` times, with `rows` rows in all.
-    pub fn finish(&self, calls: u64, rows: u64) {
-        if calls > 0 {
-            self.statistics.record(self.key, &self.sql, calls, rows, self.elapsed());
-        }
+    pub fn start(session: &Arc<SessionStatistics>, statement: Started) -> Execution {
+        let (account, started) = (Account::current().unwrap_or_default(), session.server.clock.elapsed());
+        Execution { session: Arc::clone(session), statement, account, started, has_ended: false }
     }
 
-    fn count(&self, counter: Option<Counter>, rows: u64) {
-        if let Some(counter) = counter {
-            self.statistics.databases.add(self.key.database_oid, counter, rows);
-        }
-    }
-
-    /// It has done the work of these loads, each with its rows. They are counted in its place, and share its time by rows.
-    pub fn finish_as(&self, parts: &[(String, u64)]) {
-        let (took, all_rows) = (self.elapsed(), parts.iter().map(|(_, rows)| rows).sum::<u64>().max(1));
+    /// It has done the work of these loads, each with its rows. They are counted in its place, and share its time and cost by rows.
+    pub fn finish_as(mut self, parts: &[(String, u64)]) {
+        let all_rows = parts.iter().map(|(_, rows)| rows).sum::<u64>();
+        self.count(Some(Counter::Inserted), all_rows);
+        let all = self.end(1, all_rows, self.elapsed());
+        let Started { key, application, .. } = &self.statement;
         for (sql, rows) in parts {
-            self.count(Some(Counter::Inserted), *rows);
-            let key = Key { query_id: query_id(sql), ..self.key };
-            self.statistics.record(key, sql, 1, *rows, took.mul_f64(*rows as f64 / all_rows as f64));
+            let share = *rows as f64 / all_rows.max(1) as f64;
+            let part = Totals { rows: *rows, elapsed: all.elapsed.mul_f64(share), cost: all.cost.part(share), ..all };
+            self.session.server.record(Key { query_id: query_id(sql), ..*key }, application, Some(sql), &part);
         }
     }
 
     /// The statement has succeeded with this command tag.
-    pub fn finish_with(&self, tag: &str) {
+    pub fn finish_with(self, tag: &str) {
         self.finish_batch(1, tag);
     }
 
     /// It has succeeded `calls` times, and the tag counts the rows of all.
-    pub fn finish_batch(&self, calls: u64, tag: &str) {
+    pub fn finish_batch(mut self, calls: u64, tag: &str) {
         let rows = tag.rsplit_once(' ').and_then(|(_, count)| count.parse().ok()).unwrap_or(0);
         self.count(Counter::of_tag(tag), rows);
-        self.finish(calls, rows);
+        self.finish(calls, rows, self.elapsed());
     }
 
     /// The same outcome, which counts the statement when it ends.
@@ -121,27 +89,57 @@ impl Execution {
     }
 
     fn receiving<S>(self, sink: S) -> Receiving<S> {
-        self.wait.set(Some(SessionWait::CLIENT_READ));
+        self.session.wait.set(Some(SessionWait::CLIENT_READ));
         Receiving { sink, execution: self }
     }
 
-    fn elapsed(&self) -> Duration {
-        self.statistics.clock.elapsed().saturating_sub(self.started)
-    }
-
     async fn write(&self, writing: BoxFuture<'_, Result<()>>) -> Result<()> {
-        self.wait.set(None);
-        writing.await?;
-        self.wait.set(Some(SessionWait::CLIENT_READ));
+        self.session.wait.set(None);
+        self.account.clone().charging(writing).await?;
+        self.session.wait.set(Some(SessionWait::CLIENT_READ));
         Ok(())
     }
 
-    async fn end_writing(self, ending: BoxFuture<'static, Result<u64>>) -> Result<u64> {
-        self.wait.set(None);
-        let rows = ending.await?;
+    async fn end_writing(mut self, ending: BoxFuture<'static, Result<u64>>) -> Result<u64> {
+        self.session.wait.set(None);
+        let rows = self.account.clone().charging(ending).await?;
         self.count(Some(Counter::Inserted), rows);
-        self.finish(1, rows);
+        self.finish(1, rows, self.elapsed());
         Ok(rows)
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.session.server.clock.elapsed().saturating_sub(self.started)
+    }
+
+    fn count(&self, counter: Option<Counter>, rows: u64) {
+        if let Some(counter) = counter {
+            self.session.server.databases.add(self.statement.key.database_oid, counter, rows);
+        }
+    }
+
+    /// The statement has succeeded `calls` times, with `rows` rows in all.
+    fn finish(&mut self, calls: u64, rows: u64, elapsed: Duration) {
+        let totals = self.end(calls, rows, elapsed);
+        let Started { key, application, counted, .. } = &self.statement;
+        self.session.server.record(*key, application, counted.as_deref(), &totals);
+    }
+
+    /// Takes its cost from the account. The caller records the result.
+    fn end(&mut self, calls: u64, rows: u64, elapsed: Duration) -> Totals {
+        self.has_ended = true;
+        let since_us = self.session.server.clock.now_us() - self.elapsed().as_micros() as i64;
+        let totals = Totals { calls, rows, elapsed, cost: self.account.take(), since_us };
+        self.session.note_end(&self.statement, &totals);
+        totals
+    }
+}
+
+impl Drop for Execution {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.finish(0, 0, self.elapsed());
+        }
     }
 }
 
@@ -163,20 +161,20 @@ impl<T> Stream for Sending<T> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<T>>> {
         let this = self.get_mut();
-        let Some(execution) = &this.execution else { return this.stream.poll_next_unpin(context) };
-        execution.wait.set(None);
-        let polled = this.stream.poll_next_unpin(context);
+        let Some(execution) = &mut this.execution else { return this.stream.poll_next_unpin(context) };
+        execution.session.wait.set(None);
+        let polled = execution.account.charge(|| this.stream.poll_next_unpin(context));
         match &polled {
             Poll::Pending => this.took = None,
             Poll::Ready(Some(Ok(item))) => {
                 this.rows += (this.rows_of)(item);
                 execution.count(this.counter, (this.rows_of)(item));
                 this.took = Some(execution.elapsed());
-                execution.wait.set(Some(SessionWait::CLIENT_WRITE));
+                execution.session.wait.set(Some(SessionWait::CLIENT_WRITE));
             }
             Poll::Ready(Some(Err(_))) => this.execution = None,
             Poll::Ready(None) => {
-                execution.finish(1, this.rows);
+                execution.finish(1, this.rows, execution.elapsed());
                 this.execution = None;
             }
         }
@@ -186,8 +184,8 @@ impl<T> Stream for Sending<T> {
 
 impl<T> Drop for Sending<T> {
     fn drop(&mut self) {
-        if let (Some(execution), Some(took)) = (&self.execution, self.took) {
-            execution.statistics.record(execution.key, &execution.sql, 1, self.rows, took);
+        if let (Some(execution), Some(took)) = (&mut self.execution, self.took) {
+            execution.finish(1, self.rows, took);
         }
     }
 }

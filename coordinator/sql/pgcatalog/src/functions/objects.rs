@@ -128,11 +128,14 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(Value::texts(acl::default(args[0].as_str().chars().next().unwrap_or('c'), &owner)))
     }),
     ("pg_index_column_has_property", |_, args| Ok(Value::Bool(args[2].as_str() == "orderable"))),
-    ("pg_stat_get_numscans", |_, _| Ok(Value::Int(0))),
-    ("pg_stat_get_live_tuples", |_, _| Ok(Value::Int(0))),
-    ("pg_stat_get_dead_tuples", |_, _| Ok(Value::Int(0))),
-    ("pg_stat_get_tuples_inserted", |_, _| Ok(Value::Int(0))),
-    ("pg_stat_get_tuples_returned", |_, _| Ok(Value::Int(0))),
+    ("pg_stat_get_numscans", |_, _| Ok(Value::Null)),
+    ("pg_stat_get_live_tuples", |catalogs, args| {
+        let counts = catalogs.system().row_counts(&[args[0].as_int().unwrap_or_default() as u32]);
+        Ok(counts.into_values().next().map_or(Value::Null, |rows| Value::Int(rows as i64)))
+    }),
+    ("pg_stat_get_dead_tuples", |_, _| Ok(Value::Null)),
+    ("pg_stat_get_tuples_inserted", |_, _| Ok(Value::Null)),
+    ("pg_stat_get_tuples_returned", |_, _| Ok(Value::Null)),
 ];
 
 fn found(catalogs: &Catalogs, ty: &PgType, name: &Value) -> Result<Value> {

@@ -26,7 +26,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_prepared_statements" => prepared_statements,
         "pg_cursors" => cursors,
         "pg_stat_activity" => activity,
-        "pg_stat_statements" => |_, catalog| super::statements::rows(catalog, true),
+        "pg_stat_statements" => super::statements::statements,
         "pg_stat_statements_info" => |_, catalog| super::statements::info(catalog),
         "pg_default_acl" => default_acls,
         "pg_stat_ssl" => encryption,
@@ -179,7 +179,7 @@ fn databases_statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
     let backends = catalog.activity();
     let rows = catalog.databases().into_iter().map(|database| {
         let count = backends.iter().filter(|backend| backend.database == database.name).count();
-        let counters = catalog.statement_statistics().into_iter().flat_map(|all| all.databases.columns(database.oid));
+        let counters = catalog.database_statistics().into_iter().flat_map(|all| all.columns(database.oid));
         fill.row(counters.map(|(name, count)| (name, Value::Int(count as i64))).chain([
             ("datid", int(database.oid)),
             ("numbackends", Value::Int(count as i64)),
@@ -192,12 +192,7 @@ fn databases_statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
 
 /// The statistics of a process that only PostgreSQL has. Exporters expect one row.
 fn idle_process(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let zeros = fill.def.columns.iter().filter_map(|column| match column.ty {
-        types::PgType::Int8 => Some((column.name.as_str(), Value::Int(0))),
-        types::PgType::Float8 => Some((column.name.as_str(), Value::Float(0.0))),
-        _ => None,
-    });
-    vec![fill.row(zeros.chain([("stats_reset", Value::Timestamp(catalog.started_us()))]))]
+    vec![fill.row([("stats_reset", Value::Timestamp(catalog.started_us()))])]
 }
 
 fn extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

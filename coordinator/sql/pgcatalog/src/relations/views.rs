@@ -7,7 +7,6 @@ use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
-use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
@@ -96,7 +95,7 @@ fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// Nothing is counted yet: the relations of these `kinds` with zeros, which is what a fresh PostgreSQL shows.
+/// The relations of these `kinds`. A counter that is not kept is NULL. `table.rs` fills in `n_live_tup`.
 fn statistics(fill: &Filler, catalog: &dyn SystemCatalog, kinds: &str) -> Vec<Row> {
     let rows = classes(&fill.selection, catalog).into_iter().filter(|class| kinds.contains(class.kind)).map(|class| {
         let mut values = match &class.what {
@@ -109,8 +108,7 @@ fn statistics(fill: &Filler, catalog: &dyn SystemCatalog, kinds: &str) -> Vec<Ro
             _ => vec![("relid", int(class.oid)), ("relname", Value::text(class.name))],
         };
         values.push(("schemaname", Value::text(class.schema)));
-        let counters = fill.def.columns.iter().filter(|column| column.ty == PgType::Int8);
-        fill.row(counters.map(|column| (column.name.as_str(), int(0))).chain(values))
+        fill.row(values)
     });
     rows.collect()
 }

@@ -31,7 +31,7 @@ pub async fn call(
             vec![args.given[0].value.clone()]
         }
         "pg_reload_conf" => reload(server, txn, client).await?,
-        "pg_stat_statements_reset" => reset_statistics(server, txn, args).await?,
+        "pg_stat_statements_reset" => reset_statistics(server, txn, client, args).await?,
         "pg_sleep" | "pg_sleep_for" => {
             let seconds = match &args.given[0].value {
                 Value::Interval(duration) => interval_us(duration) as f64 / 1e6,
@@ -88,14 +88,21 @@ async fn reload(server: &ServerState, txn: &mut TransactionState, client: &mut C
     Ok(vec![Value::Bool(true)])
 }
 
-async fn reset_statistics(server: &ServerState, txn: &mut TransactionState, args: &Arguments) -> Result<Row> {
+async fn reset_statistics(
+    server: &ServerState,
+    txn: &mut TransactionState,
+    client: &mut Client,
+    args: &Arguments,
+) -> Result<Row> {
     if !txn.is_superuser().await {
         let message = "permission denied for function pg_stat_statements_reset";
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
     }
     if let (Some(role), Some(database), Some(query_id)) = (args.int("userid")?, args.int("dbid")?, args.int("queryid")?)
     {
-        server.statistics.reset(Key { role_oid: role as u32, database_oid: database as u32, query_id });
+        let which = Key { role_oid: role as u32, database_oid: database as u32, query_id };
+        let reset = server.registry.reset_statistics(&txn.cluster, which).await?;
+        reset.warnings("it keeps its statistics").into_iter().for_each(|warning| client.notice(txn, warning));
     }
     Ok(void())
 }
@@ -133,7 +140,7 @@ pub async fn send_signal(
     }
     txn.failover.is_repeatable = false;
     let found = registry.signal(&cluster, pid, signal).await?;
-    found.warnings().into_iter().for_each(|warning| client.notice(txn, warning));
+    found.warnings("its sessions are left out").into_iter().for_each(|warning| client.notice(txn, warning));
     Ok(found.value)
 }
 

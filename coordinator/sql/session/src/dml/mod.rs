@@ -1,5 +1,6 @@
 //! The session's part in a statement that writes: locks, repetition and the commit. The crate `write` plans it and stages its rows.
 //! `with` runs writes within a WITH, `current_of` connects writes and cursors, and `erase` deletes from continuous aggregates.
+//! `explain` shows and analyzes a write.
 //!
 //! Invariants
 //! - Who meets a row that an open transaction changes waits for its end (`cluster::locks`). A statement that lost against it
@@ -9,24 +10,23 @@
 
 mod current_of;
 pub mod erase;
+pub mod explain;
 #[cfg(test)]
 mod tests;
 mod with;
 
 pub use with::{WithPlan, prepare as prepare_with, run as run_with};
 
-use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
 use crate::state::Start;
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
-use planner::{ExplainOptions, Explained};
-use proto::{Error, Result};
+use proto::Result;
 use service::Outcome;
 use std::sync::Arc;
 use syntax::ast::Statement;
-use write::{Action, ComputedRows, Way, WritePlan, renew};
+use write::{ComputedRows, WritePlan, renew};
 
 /// A run that has won its races.
 struct Run {
@@ -171,24 +171,4 @@ async fn write_and_return(
     let mut writer = writer?;
     let (rows_count, successors) = (writer.rows_count, writer.successors.take());
     Ok(Run { rows_count, successors, outcome: plan.outcome(session, params, writer).await? })
-}
-
-/// For EXPLAIN: what is read, and what is then staged where.
-///
-/// # Errors
-/// As of preparing it; `0A000` with ANALYZE.
-pub async fn explain(session: &mut Session, statement: &Statement, options: &ExplainOptions) -> Result<Explained> {
-    if options.analyze {
-        return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that writes")
-            .hint("Leave ANALYZE out, or analyze a query that selects the same rows."));
-    }
-    let plan = write::prepare(session, statement, &[], &Arc::default(), Way::Query).await?;
-    let (node, query, own) = match &plan.action {
-        Action::Insert(plan) => (plan.node(), plan.query().expect("it was planned with a query"), Vec::new()),
-        Action::Change(plan) => (plan.node(), &plan.query, plan.target.own(session).await?),
-        Action::Merge(plan) => (plan.node(), &plan.query, plan.target.own(session).await?),
-    };
-    let params = current_of::parameters(&mut session.cursors, &plan, &[])?;
-    let read = query::explain(session, query, &params, &own, options).await?;
-    Ok(Explained { root: node.over(read.root), ..read })
 }

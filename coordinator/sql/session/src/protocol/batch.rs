@@ -65,7 +65,7 @@ impl Session {
         self.enter();
         self.begin_statement(&first, &parsed).await?;
         let execution = self.client.start_command(&self.txn, &parsed.statement, &first);
-        let measure = Measure::start(&self.server, self.txn.pid, first.statement.shown());
+        let measure = Measure::start(&self.server);
         if !self.lock_and_renew(batch).await? {
             return Ok(None);
         }
@@ -76,7 +76,7 @@ impl Session {
         }
         let tag = batch.plans[0].0.tag(counts.iter().sum());
         measure.of_batch(&tag, counts.len() as u32);
-        execution.inspect(|execution| execution.finish_batch(counts.len() as u64, &tag));
+        execution.finish_batch(counts.len() as u64, &tag);
         Ok(Some(outcomes))
     }
 }

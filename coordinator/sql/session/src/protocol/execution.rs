@@ -76,7 +76,7 @@ impl Session {
             own = parsed_anew(&prepared.statement, &own)?;
         }
         let execution = self.client.start_command(&self.txn, &own.statement, prepared);
-        let measure = Measure::start(&self.server, self.txn.pid, prepared.statement.shown());
+        let measure = Measure::start(&self.server);
         let texts = self.protocol.texts;
         let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params, texts).await;
         if let Some(Plan::Shared { unshared, .. }) = Plan::of(prepared) {

@@ -61,7 +61,7 @@ impl Session {
         let mut own = Gathered { prepared: prepared.clone(), params: params.to_vec(), plan: 0, rows: None };
         let (cluster, text) = (Arc::clone(&self.txn.cluster), prepared.statement.shown());
         let execution = self.client.start_command(&self.txn, &parsed.statement, prepared);
-        let measure = Measure::start(&self.server, self.txn.pid, text);
+        let measure = Measure::start(&self.server);
         self.enter();
         self.txn.note_activity(text);
         self.txn.failover.freshness = Freshness::Stale;
@@ -85,7 +85,7 @@ impl Session {
         let tag = plan.tag(rows_count);
         audit_statement(&self.txn, &parsed.statement, text);
         measure.of_batch(&tag, 1);
-        execution.inspect(|execution| execution.finish_with(&tag));
+        execution.finish_with(&tag);
         self.count_ending(Ending::Commit);
         Ok(Some(outcome))
     }

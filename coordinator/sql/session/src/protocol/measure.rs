@@ -1,8 +1,7 @@
-//! What a statement took and gave, for monitoring.
+//! What a statement took and gave, for `/metrics`.
 
 use crate::state::ServerState;
 use futures::{Stream, StreamExt};
-use pgcatalog::SlowQuery;
 use proto::Result;
 use proto::metrics::METRICS;
 use resources::bytes_of;
@@ -12,23 +11,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// Of statements that take so long, the latest so many are kept, with so much of their texts.
-const SLOW_FROM: Duration = Duration::from_millis(100);
-const SLOW_QUERIES_MAX: usize = 200;
-const TEXT_BYTES_MAX: usize = 16 << 10;
-
-/// A statement under way. It has ended when this is dropped, also by a cancel.
+/// A statement under way.
 pub struct Measure {
     server: Arc<ServerState>,
-    pid: i32,
-    /// It has no passwords.
-    text: Arc<str>,
     started: Duration,
 }
 
 impl Measure {
-    pub fn start(server: &Arc<ServerState>, pid: i32, text: &Arc<str>) -> Measure {
-        Measure { server: Arc::clone(server), pid, text: Arc::clone(text), started: server.clock.elapsed() }
+    pub fn start(server: &Arc<ServerState>) -> Measure {
+        Measure { server: Arc::clone(server), started: server.clock.elapsed() }
     }
 
     fn elapsed(&self) -> Duration {
@@ -53,20 +44,6 @@ impl Measure {
             Ok(_) => METRICS.statement("COPY", self.elapsed()),
         }
         outcome
-    }
-}
-
-impl Drop for Measure {
-    fn drop(&mut self) {
-        let duration = self.elapsed();
-        let who =
-            || self.server.registry.with_session(self.pid, |it| (it.role_oid, it.user.clone(), it.database.clone()));
-        let Some((role_oid, user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
-        let (text, mut slow) =
-            (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.server.slow_queries.lock());
-        slow.truncate(SLOW_QUERIES_MAX - 1);
-        let started_us = self.server.clock.now_us() - duration.as_micros() as i64;
-        slow.push_front((role_oid, SlowQuery { user, database, text, duration, started_us }));
     }
 }
 

@@ -24,6 +24,7 @@ use datafusion::scalar::ScalarValue;
 use execution::placed;
 use futures::future::BoxFuture;
 use planner::{Memory, TextForm};
+use proto::cost::Account;
 use proto::serving::polled;
 use proto::{Result, Shortcuts, SqlState};
 use registry::failover::{is_lease_lost, unless_ended};
@@ -120,7 +121,9 @@ impl SqlSession for Session {
     fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
         Box::pin(async move {
             let _memory = reserve_for(&self.server, &prepared.statement)?;
-            polled(pin!(self.execute_with_failover(prepared, params))).await
+            // Jobs and rules have no client whose account could pay.
+            let account = Account::current().unwrap_or_default();
+            polled(pin!(account.charging(pin!(self.execute_with_failover(prepared, params))))).await
         })
     }
 
@@ -185,7 +188,13 @@ impl SqlSession for Session {
     }
 
     fn commit_load<'a>(&'a mut self, withdrawn: &'a CancellationToken) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move { polled(pin!(self.join_with_load(withdrawn))).await })
+        Box::pin(async move {
+            let committed = polled(pin!(self.join_with_load(withdrawn))).await;
+            if committed == Ok(true) {
+                self.client.statistics.count_commit();
+            }
+            committed
+        })
     }
 
     fn announce_sync(&mut self) {
@@ -200,13 +209,18 @@ impl SqlSession for Session {
                 Err(error) if is_repeatable && is_lease_lost(&error) => Ok(false),
                 ended => ended,
             };
+            self.client.statistics.count_commit();
             self.writes.computed = self.autocommit.computed.take().filter(|_| ended == Ok(false));
             ended
         })
     }
 
     fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { polled(pin!(self.end_statements())).await })
+        Box::pin(async move {
+            let ended = polled(pin!(self.end_statements())).await;
+            self.client.statistics.count_commit();
+            ended
+        })
     }
 
     fn fail(&mut self) -> BoxFuture<'_, ()> {

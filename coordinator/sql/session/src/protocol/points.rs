@@ -105,11 +105,9 @@ impl PointTables for Session {
             self.txn.note_activity(&text);
             let (execution, cluster) = (self.client.start_execution(&self.txn, &text), Arc::clone(&self.txn.cluster));
             let counts = unless_ended(&cluster, copy::points::write(self, schema, tables, known)).await?;
-            if let Some(execution) = execution {
-                let written =
-                    tables.iter().zip(&counts).filter_map(|(points, count)| Some((label(&points.table, 1), (*count)?)));
-                execution.finish_as(&written.collect::<Vec<_>>());
-            }
+            let written =
+                tables.iter().zip(&counts).filter_map(|(points, count)| Some((label(&points.table, 1), (*count)?)));
+            execution.finish_as(&written.collect::<Vec<_>>());
             Ok((0..counts.len()).filter(|at| counts[*at].is_none()).collect())
         })
     }
@@ -166,11 +164,7 @@ impl Session {
         let execution = self.client.start_execution(&self.txn, &text);
         let cluster = Arc::clone(&self.txn.cluster);
         let sink = unless_ended(&cluster, copy::columns_in(self, &name, columns)).await?;
-        let sink = guarded_batches(&cluster, sink);
-        Ok(match execution {
-            Some(execution) => execution.follow_batches(sink),
-            None => sink,
-        })
+        Ok(execution.follow_batches(guarded_batches(&cluster, sink)))
     }
 }
 

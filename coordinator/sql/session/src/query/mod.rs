@@ -95,7 +95,7 @@ async fn prepared(
     let prepared = prepared?;
     relations.check_readable(session.txn.current_user())?;
     let columns = prepared.columns().iter().map(|column| output_column(&relations.catalog, column)).collect();
-    Ok((QueryPlan { prepared, columns }, relations))
+    Ok((QueryPlan { prepared, columns, analysis: None }, relations))
 }
 
 fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> OutputColumn {
@@ -266,7 +266,14 @@ async fn start_once(
     if is_alone && context.settings.shortcuts.allows(proto::Shortcut::SmallQueries) && plan.prepared.is_small_read() {
         relations.replicas.prefer_own_node();
     }
-    let result = session.server.engine.run_for(&plan.prepared, params, &context, texts).await?;
+    let result = match &plan.analysis {
+        None => session.server.engine.run_for(&plan.prepared, params, &context, texts).await?,
+        Some(slot) => {
+            let (result, analysis) = session.server.engine.run_analyzed(&plan.prepared, params, &context).await?;
+            *slot.lock() = Some(analysis);
+            result
+        }
+    };
     relations.check_readable(session.txn.current_user())?;
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.nesting.snapshot(&mut session.txn).await?;

@@ -15,13 +15,14 @@ use management::{Statistics, bytes_of};
 use parking_lot::Mutex;
 use pgcatalog::deparse::PathNames;
 use pgcatalog::{
-    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, Role, Schema, SlowQuery,
-    SystemCatalog, View, privileges,
+    Activity, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor, Role, Schema, SystemCatalog,
+    View, privileges,
 };
 use proto::metrics::METRICS;
 use proto::{ChunkStats, ReplicaId, Shortcut, TableId};
+use registry::Collected;
 use service::access::Line;
-use service::statistics::StatementStatistics;
+use service::statistics::{Consumer, DatabaseStatistics, Entry, Key, SlowQuery, Totals};
 use service::{Notice, Statements};
 use settings::{Shown, Variables};
 use std::collections::{BTreeSet, HashMap};
@@ -81,6 +82,13 @@ impl System {
     /// A failure is reported by `check_complete`.
     fn asked<T: Default>(&self, request: impl Future<Output = proto::Result<T>>) -> T {
         wait(request).map_err(|error| self.failure.get_or_init(|| error)).unwrap_or_default()
+    }
+
+    /// As `asked`, for a question to all servers. The client is warned of each whose `subject` is missing.
+    fn collected<T: Default>(&self, subject: &str, request: impl Future<Output = proto::Result<Collected<T>>>) -> T {
+        let all = self.asked(request);
+        all.warnings(&format!("its {subject} are left out")).into_iter().for_each(|warning| self.notice_once(warning));
+        all.value
     }
 
     pub fn session_times(&self) -> proto::Result<types::TimeContext> {
@@ -398,8 +406,23 @@ impl SystemCatalog for System {
         Some(&*self.cluster)
     }
 
-    fn statement_statistics(&self) -> Option<&StatementStatistics> {
-        Some(&*self.server.statistics)
+    fn database_statistics(&self) -> Option<&DatabaseStatistics> {
+        Some(&self.server.statistics.databases)
+    }
+
+    fn statements(&self) -> Vec<(Key, Entry)> {
+        self.collected("statements", self.server.registry.statements(&self.cluster))
+    }
+
+    fn evictions(&self) -> Option<(u64, i64)> {
+        Some(self.collected("statements", self.server.registry.evictions(&self.cluster)))
+    }
+
+    fn consumers(&self) -> Vec<(Consumer, Totals)> {
+        let mut all = self.collected("statements", self.server.registry.consumers(&self.cluster));
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        all.retain(|(consumer, _)| sees(&self.role_name(consumer.role_oid).unwrap_or_default()));
+        all
     }
 
     fn reads_all_stats(&self) -> bool {
@@ -416,20 +439,20 @@ impl SystemCatalog for System {
     }
 
     fn slow_queries(&self) -> Vec<SlowQuery> {
+        let all = self.collected("statements", self.server.registry.slow_queries(&self.cluster));
         let sees = sees_statements(&self.catalog, &self.current_user);
-        let named = |(oid, query): &(u32, SlowQuery)| SlowQuery {
-            user: self.catalog.name_of_held(&query.user, *oid).into_owned(),
-            ..query.clone()
+        let named = |query: SlowQuery| SlowQuery {
+            user: self.catalog.name_of_held(&query.user, query.user_oid).into_owned(),
+            ..query
         };
-        self.server.slow_queries.lock().iter().map(named).filter(|query| sees(&query.user)).collect()
+        all.into_iter().map(named).filter(|query| sees(&query.user)).collect()
     }
 
     fn activity(&self) -> Vec<Activity> {
-        let mut all = self.asked(self.server.registry.activity(&self.cluster));
-        self.notices.lock().extend(all.warnings());
+        let mut all = self.collected("sessions", self.server.registry.activity(&self.cluster));
         let sees = sees_statements(&self.catalog, &self.current_user);
-        all.value.iter_mut().filter(|session| !sees(&session.user)).for_each(|session| session.details = None);
-        all.value
+        all.iter_mut().filter(|session| !sees(&session.user)).for_each(|session| session.details = None);
+        all
     }
 
     fn client_address(&self) -> Option<std::net::SocketAddr> {

@@ -8,7 +8,6 @@ use crate::session::{Session, SharedStatements};
 use crate::state::{ServerState, SqlServerOptions, check_role_limit};
 use futures::future::BoxFuture;
 use gateway::Cluster;
-use parking_lot::Mutex;
 use planner::Engine;
 use proto::Origin;
 use proto::sql_port::SqlPort;
@@ -39,18 +38,18 @@ impl SqlServer {
         options: SqlServerOptions,
     ) -> SqlServer {
         let (started_us, port) = (clock.now_us(), SqlPort { number: options.port, token: rng.next_u64() });
+        let statistics = Arc::new(StatementStatistics::new(Arc::clone(&clock)));
         SqlServer {
             statements: Arc::default(),
             shared: Arc::new(ServerState {
-                registry: SessionRegistry::new(options.server, port, Arc::clone(&cancels)),
+                registry: SessionRegistry::new(options.server, port, Arc::clone(&cancels), Arc::clone(&statistics)),
                 engine,
-                statistics: Arc::new(StatementStatistics::new(Arc::clone(&clock))),
+                statistics,
                 clock,
                 rng,
                 options,
                 cancels,
                 started_us,
-                slow_queries: Mutex::default(),
             }),
         }
     }

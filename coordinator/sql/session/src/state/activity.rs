@@ -4,36 +4,40 @@ use crate::state::client::Client;
 use crate::state::transaction::TransactionState;
 use crate::state::transaction::block::BlockState;
 use service::Prepared;
-use service::statistics::{Execution, Key, query_id};
+use service::statistics::{Execution, Key, Started, query_id};
 use std::sync::Arc;
 use syntax::ast::Statement;
 
 impl Client {
-    /// For `pg_stat_statements`. As in PostgreSQL, an EXECUTE counts for its PREPARE.
-    pub fn start_command(
-        &self,
-        txn: &TransactionState,
-        statement: &Statement,
-        prepared: &Prepared,
-    ) -> Option<Execution> {
+    /// As in PostgreSQL, an EXECUTE counts for its PREPARE in `pg_stat_statements`.
+    pub fn start_command(&self, txn: &TransactionState, statement: &Statement, prepared: &Prepared) -> Execution {
         let counted = match statement {
-            Statement::Prepare(_) | Statement::Deallocate(_) => return None,
-            Statement::Execute(execute) => self.statements.get(&execute.name.folded()).ok()?,
-            _ => prepared,
+            Statement::Prepare(_) | Statement::Deallocate(_) => None,
+            Statement::Execute(execute) => self.statements.get(&execute.name.folded()).ok(),
+            _ => Some(prepared),
         };
-        self.start_with_id(txn, counted.statement.shown(), counted.query_id())
+        let query_id = counted.unwrap_or(prepared).query_id();
+        self.start(txn, prepared.statement.shown(), counted.map(|counted| counted.statement.shown()), query_id)
     }
 
-    /// `None` for a role that is not committed yet, or has been dropped.
-    pub fn start_execution(&self, txn: &TransactionState, text: &Arc<str>) -> Option<Execution> {
-        self.start_with_id(txn, text, query_id(text))
+    /// For work that has no statement, and is shown as `text`.
+    pub fn start_execution(&self, txn: &TransactionState, text: &Arc<str>) -> Execution {
+        self.start(txn, text, Some(text), query_id(text))
     }
 
-    fn start_with_id(&self, txn: &TransactionState, text: &Arc<str>, query_id: i64) -> Option<Execution> {
+    fn start(&self, txn: &TransactionState, text: &Arc<str>, counted: Option<&Arc<str>>, query_id: i64) -> Execution {
         let catalog = txn.cluster.catalog();
-        let (role, database) = (catalog.role(txn.current_user()).ok()?, catalog.database(&txn.database).ok()?);
-        let key = Key { role_oid: role.oid, database_oid: database.oid, query_id };
-        Some(txn.server.statistics.start(key, Arc::clone(text), self.presence.wait.clone()))
+        // The role that has logged in pays for one that is not committed yet, or has been dropped.
+        let role_oid = catalog.role(txn.current_user()).map_or(self.statistics.user_oid, |role| role.oid);
+        let database_oid = catalog.database(&txn.database).map_or(0, |database| database.oid);
+        let started = Started {
+            key: Key { role_oid, database_oid, query_id },
+            application: Arc::clone(txn.variables.application()),
+            text: Arc::clone(text),
+            counted: counted.cloned(),
+            logged_from: txn.variables.logged_from(),
+        };
+        Execution::start(&self.statistics, started)
     }
 }
 

@@ -79,8 +79,7 @@ impl Autocommit {
     }
 
     /// Has the statement counted for `pg_stat_statements` once it has succeeded.
-    pub fn count(&mut self, execution: Option<Execution>, outcome: Outcome) -> Outcome {
-        let Some(execution) = execution else { return outcome };
+    pub fn count(&mut self, execution: Execution, outcome: Outcome) -> Outcome {
         match &outcome {
             Outcome::Done { tag } if self.stage == Stage::Untried => {
                 self.uncounted = Some((execution, tag.clone()));

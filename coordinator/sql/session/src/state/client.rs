@@ -6,11 +6,13 @@ use cluster::locks::Wanted;
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
 use registry::{Presence, Subscription};
+use service::statistics::SessionStatistics;
 use service::{Notice, Statements};
 use std::sync::Arc;
 
 pub struct Client {
     pub presence: Presence,
+    pub statistics: Arc<SessionStatistics>,
     /// Whether it has connected with `replication=database`.
     pub is_replication: bool,
     pub statements: Statements,
@@ -29,6 +31,7 @@ pub struct Client {
 impl Client {
     pub(crate) fn new(
         presence: Presence,
+        statistics: SessionStatistics,
         subscription: Subscription,
         notices: Vec<Notice>,
         is_replication: bool,
@@ -36,6 +39,7 @@ impl Client {
         let (statements, late_notices, given) = Default::default();
         Client {
             presence,
+            statistics: Arc::new(statistics),
             is_replication,
             statements,
             notices,

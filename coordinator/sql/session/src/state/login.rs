@@ -8,7 +8,7 @@ use catalog::{CatalogState, Database, Right, Role};
 use gateway::Cluster;
 use proto::{Error, Result, SqlState};
 use registry::{OpenSession, Subscription};
-use service::statistics::SessionWait;
+use service::statistics::{SessionStatistics, SessionWait};
 use service::{Notice, REPLICATION, Startup};
 use settings::{Variables, check_settable, stored_role};
 use std::collections::BTreeMap;
@@ -70,7 +70,16 @@ pub fn log_in(
         false => Ok(()),
     })?;
     let subscription = Subscription::new(server.registry.clone(), startup.database.clone(), startup.pid);
-    let client = Client::new(presence, subscription, notices, is_replication);
+    let statistics = SessionStatistics {
+        server: Arc::clone(&server.statistics),
+        pid: startup.pid,
+        user: startup.user.clone(),
+        user_oid: role.oid,
+        database: startup.database.clone(),
+        wait: presence.wait.clone(),
+        last: Default::default(),
+    };
+    let client = Client::new(presence, statistics, subscription, notices, is_replication);
     Ok((client, TransactionState::new(server, cluster, startup, variables)))
 }
 

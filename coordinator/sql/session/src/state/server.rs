@@ -1,14 +1,11 @@
 //! The options of a server, and what its sessions share.
 
-use parking_lot::Mutex;
-use pgcatalog::SlowQuery;
 use planner::Engine;
 use proto::{Clock, Rng};
 use registry::SessionRegistry;
 use service::statistics::StatementStatistics;
 use service::{Cancels, Configuration, CopyFiles};
 use settings::is_on;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
@@ -39,8 +36,6 @@ pub struct ServerState {
     pub cancels: Arc<Cancels>,
     pub started_us: i64,
     pub statistics: Arc<StatementStatistics>,
-    /// The newest first, each with the oid of its role.
-    pub slow_queries: Mutex<VecDeque<(u32, SlowQuery)>>,
 }
 
 impl ServerState {

@@ -20,6 +20,7 @@ pub struct ExplainPlan {
     format: Format,
     /// `None`: it is about a statement that writes.
     query: Option<Arc<QueryPlan>>,
+    params: Vec<PgType>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +31,7 @@ enum Format {
 
 impl ExplainPlan {
     pub fn params(&self) -> Vec<PgType> {
-        self.query.as_ref().map(|query| query.params()).unwrap_or_default()
+        self.params.clone()
     }
 
     pub fn columns(&self) -> Vec<OutputColumn> {
@@ -42,16 +43,21 @@ impl ExplainPlan {
 /// Of its options; `0A000` for a statement that neither reads nor writes rows; what its query is refused for.
 pub async fn prepare(session: &mut Session, explain: &ExplainStmt, declared: &[Option<PgType>]) -> Result<ExplainPlan> {
     let (options, format) = read_options(&explain.options)?;
-    let query = match &*explain.statement {
-        inner @ Statement::Select(_) => Some(Arc::new(query::prepare(session, inner, declared).await?)),
-        inner if inner.is_write() => None,
+    let (params, query) = match &*explain.statement {
+        inner if inner.is_write() || binder::writes_in_with(inner) => {
+            (Box::pin(dml::explain::prepare(session, inner, declared)).await?.params(), None)
+        }
+        inner @ Statement::Select(_) => {
+            let query = query::prepare(session, inner, declared).await?;
+            (query.params(), Some(Arc::new(query)))
+        }
         _ => {
             return Err(
                 Error::unsupported("EXPLAIN of a statement that is not a query").hint("Explain its query alone.")
             );
         }
     };
-    Ok(ExplainPlan { options, format, query })
+    Ok(ExplainPlan { options, format, query, params })
 }
 
 /// # Errors
@@ -64,7 +70,7 @@ pub async fn run(
 ) -> Result<Outcome> {
     let explained = match &plan.query {
         Some(query) => query::explain(session, query, params, &LocalRelations::default(), &plan.options).await?,
-        None => dml::explain(session, &explain.statement, &plan.options).await?,
+        None => dml::explain::run(session, &explain.statement, &plan.params, params, &plan.options).await?,
     };
     let lines = match plan.format {
         Format::Text => explained.lines(&plan.options),

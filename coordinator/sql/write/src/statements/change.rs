@@ -64,6 +64,12 @@ impl ChangePlan {
         })
     }
 
+    /// Its query, which from now on also finds a row that is named by its key.
+    pub(crate) fn query_for_all_rows(&mut self) -> &mut QueryPlan {
+        self.keyed = None;
+        &mut self.query
+    }
+
     /// For EXPLAIN.
     pub fn node(&self) -> PlanNode {
         let table = &self.target.table;

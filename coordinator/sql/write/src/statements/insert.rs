@@ -69,6 +69,10 @@ impl InsertPlan {
         if let InsertInput::Query(plan) = &self.source { Some(plan) } else { None }
     }
 
+    pub(crate) fn query_mut(&mut self) -> Option<&mut QueryPlan> {
+        if let InsertInput::Query(plan) = &mut self.source { Some(plan) } else { None }
+    }
+
     pub(crate) fn row(&self) -> Option<&ParameterExpressions> {
         if let InsertInput::Row(row) = &self.source { Some(row) } else { None }
     }

@@ -1,8 +1,9 @@
-//! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it.
+//! The coordinator's door to all of this: prepare a statement (`preparing`), plan a run of it (`planning`), run it (`queued`), explain it (`explaining`).
 //! Statements that write share some of their queries (`writes`, `write_queries`).
 
 mod attempts;
 mod evaluators;
+mod explaining;
 mod planning;
 mod prepared;
 mod preparing;
@@ -12,15 +13,15 @@ mod statement_memory;
 mod write_queries;
 mod writes;
 
+pub use explaining::Analysis;
 pub use prepared::Prepared;
 pub use statement_memory::Memory;
 
 use crate::context::{QueryContext, Scope, StatisticsAccess};
 use crate::continuous::Maintenance;
 use crate::exchange::direct::{Direct, TextForm};
-use crate::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::prepare::{OutputColumn, with_record_fields};
-use crate::prometheus::{Scan, show_scans};
+use crate::prometheus::Scan;
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::MemoryConsumer;
@@ -32,11 +33,10 @@ use evaluators::Evaluators;
 use exec::executor::{EngineOptions, runtime, with_pool};
 use functions::error::from_datafusion;
 use functions::options::QueryMemory;
-use futures::StreamExt;
 use futures::stream::BoxStream;
 use lowering::Surroundings;
 use optimizer::cost::StatisticsCache;
-use planning::{Work, state};
+use planning::state;
 use proto::{Clock, MemoryQuota, Result, Shortcut, boxed};
 use resources::cooperative::Scheduling;
 use resources::queue::{Meter, Queue};
@@ -189,50 +189,6 @@ impl Engine {
 
     fn scheduling(&self) -> Scheduling {
         Scheduling { clock: Arc::clone(&self.clock), admission: None }
-    }
-
-    /// What `EXPLAIN` shows; with `analyze`, after running it.
-    ///
-    /// # Errors
-    /// As [`Engine::run`]; with `analyze` also the errors of execution.
-    #[boxed]
-    pub async fn explain(
-        &self,
-        prepared: &Prepared,
-        params: &[ScalarValue],
-        context: &QueryContext,
-        options: &ExplainOptions,
-    ) -> Result<Explained> {
-        let mut engine = self.for_query(context);
-        engine.statistics.is_for_explain = true;
-        let started = self.clock.elapsed();
-        let prepared = &*self.with_rows(prepared, params, context)?;
-        let planned = self.bounded_async(context, Box::pin(engine.plan(prepared, params, context))).await?;
-        let planned = planned.interruptible()?;
-        let plan = Arc::clone(&planned.plan);
-        let Work::Operators(task) = &planned.work else { unreachable!("only a cached plan runs without operators") };
-        show_scans(&plan, task, options.analyze).await?;
-        if !options.analyze {
-            attempts::plan_first_guesses(&plan, task).await.map_err(from_datafusion)?;
-        }
-        let planning = self.clock.elapsed() - started;
-        let notes = planned.scope.notes();
-        let mut analyzed = None;
-        if options.analyze {
-            let started = self.clock.elapsed();
-            let mut stream = engine.queued(planned, waits_for_session(&plan), None, context)?;
-            let mut rows = 0;
-            while let Some(batch) = stream.next().await {
-                rows += batch?.num_rows();
-            }
-            analyzed = Some(Analyzed { rows, execution: self.clock.elapsed() - started });
-        }
-        let mut explained =
-            explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options, &context.settings);
-        if !notes.is_empty() {
-            explained.root.tell("Continuous Aggregate", explain::Value::List(notes));
-        }
-        Ok(explained)
     }
 
     /// The rows of a query that a refresh needs.

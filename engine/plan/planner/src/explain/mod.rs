@@ -45,6 +45,7 @@ impl ExplainOptions {
 }
 
 /// What running the plan showed.
+#[derive(Clone, Copy)]
 pub(crate) struct Analyzed {
     pub rows: usize,
     pub execution: Duration,

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
+use proto::cost::Cost;
 use proto::{ScanTotals, Traffic};
 use semantics::plans::Plan;
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,16 @@ impl FragmentMetrics {
             self.operators.remove(0);
         }
         self
+    }
+
+    /// What its scans have read.
+    pub fn cost(&self) -> Cost {
+        let mut cost = Cost::default();
+        for scan in self.operators.iter().filter_map(|operator| operator.scan.as_ref()) {
+            cost.rows_read += scan.rows_read + scan.memory_rows.saturating_sub(scan.memory_rows_skipped);
+            cost.bytes_read += scan.bytes_read;
+        }
+        cost
     }
 
     /// The most rows that one operator read or returned.

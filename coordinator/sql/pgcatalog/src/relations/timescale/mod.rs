@@ -47,7 +47,8 @@ pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
         ("seriatim_information", "rules") => crate::rules::rules,
         ("seriatim_information", "replication_slots") => super::replication::slots::lags,
         ("seriatim_information", "servers") => servers,
-        ("seriatim_information", "slow_queries") => slow_queries,
+        ("seriatim_information", "slow_queries") => super::statements::slow_queries,
+        ("seriatim_information", "consumers") => super::statements::consumers,
         ("seriatim_information", "transactions") => transactions,
         ("seriatim_information", "deleted_rows") => deletions::deleted_rows,
         ("seriatim_information", "tiered_files") => tiers::files,
@@ -71,19 +72,6 @@ pub(super) fn options(server: &DataNodeServer) -> Value {
         options.push("available=false".to_owned());
     }
     Value::texts(options)
-}
-
-fn slow_queries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.slow_queries().into_iter().map(|query| {
-        fill.row([
-            ("started", Value::Timestamp(query.started_us)),
-            ("duration_ms", Value::Int(query.duration.as_millis() as i64)),
-            ("usename", Value::text(query.user)),
-            ("datname", Value::text(query.database)),
-            ("query", Value::Text(query.text)),
-        ])
-    });
-    rows.collect()
 }
 
 /// Not TimescaleDB's: what is open, prepared or being told, and who is waited for.
