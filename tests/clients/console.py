@@ -81,6 +81,7 @@ def walk(page: Page, url: str, name: str) -> None:
     expect(page.locator("#remark")).to_contain_text("already committed")
 
     page.get_by_role("link", name="Slow queries").press("Enter")
+    expect(page.locator("#top-statements")).to_contain_text("Processor time")
     row = page.get_by_role("row").filter(has_text="sum(load1)").first
     expect(row).to_be_visible()
     look(page, f"{name}-slow")

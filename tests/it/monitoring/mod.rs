@@ -1,6 +1,7 @@
 //! What an operator sees: `seriatim status` and the metrics while servers fail. `sessions` has the views of statements and
-//! waits, and `spreading` the advice to add a space column.
+//! waits, `load` what statements cost, and `spreading` the advice to add a space column.
 
+mod load;
 mod sessions;
 mod spreading;
 

@@ -220,7 +220,10 @@ async fn options_leave_out_what_they_name(session: &Session) {
         lines.iter().any(|line| line.ends_with("= 'o''hara@163.com'") && line.matches('@').count() == 1),
         "{lines:#?}"
     );
-    let refused = session.error("EXPLAIN ANALYZE DELETE FROM readings").await;
-    assert_eq!(refused.code().code(), "0A000");
-    assert_eq!(session.value(sql).await, (DAYS * DEVICES * PER_DAY).to_string());
+    let all_count = DAYS * DEVICES * PER_DAY;
+    let lines = session.lines(&format!("BEGIN; EXPLAIN (ANALYZE, {off}) DELETE FROM readings; ROLLBACK")).await;
+    assert_eq!(lines[0], "Delete on readings (actual rows=0 loops=1)");
+    assert!(lines.contains(&format!("  Rows written: {all_count}")), "{lines:#?}");
+    assert!(lines.iter().any(|line| line.ends_with(&format!("(actual rows={all_count} loops=1)"))), "{lines:#?}");
+    assert_eq!(session.value(sql).await, all_count.to_string());
 }

@@ -3,7 +3,7 @@
 import { showAlerts } from "./cluster/alerts.js";
 import { showGraphs } from "./cluster/graphs.js";
 import { showCluster } from "./cluster/overview.js";
-import { showRunning, showSlow } from "./cluster/statements.js";
+import { showConsumers, showRunning, showSlow } from "./cluster/statements.js";
 import { showDashboard, stopDashboard } from "./dashboard.js";
 import { byId, field, report, showErrorOf } from "./elements.js";
 import { showImport } from "./import.js";
@@ -43,7 +43,7 @@ const LIVE = { refreshMs: () => REFRESH_MS, overdueMs: OVERDUE_MS };
 /** @type {View[]} */
 const TABS = [
   { name: "cluster", show: showCluster, ...LIVE },
-  { name: "activity", show: () => showRunning().then(showGraphs), ...LIVE },
+  { name: "activity", show: () => showRunning().then(showConsumers).then(showGraphs), ...LIVE },
   { name: "slow", show: showSlow, overdueMs: OVERDUE_MS },
   { name: "alerts", show: showAlerts, ...LIVE },
   { name: "dashboard", show: showDashboard, refreshMs: () => 1000 * Number(field("refresh").value), overdueMs: DASHBOARD_OVERDUE_MS },
