@@ -76,7 +76,7 @@ async fn a_statement_that_takes_long_enough_is_logged_in_one_line_without_its_pa
     session.run("SELECT 'before'; SET log_min_duration_statement = '1h'; SELECT 'short'").await;
     session.run("SET application_name = 'billing'; SET log_min_duration_statement = 0").await;
     session.run("SELECT 'first\nsecond \u{1b}[0m'; CREATE ROLE app PASSWORD 'sesame'").await;
-    let log = cluster.log(Member::Coordinator);
+    let log = cluster.log(Member::Coordinator(0));
     let logged = log.lines().filter(|line| line.contains("statement ended")).collect::<Vec<_>>();
     let texts = logged.iter().map(|line| line.split_once(" application=\"billing\" statement=").unwrap().1);
     assert_eq!(
