@@ -36,6 +36,7 @@ mod selection;
 mod system;
 mod table;
 mod value;
+mod watermarks;
 
 #[cfg(test)]
 mod tests;

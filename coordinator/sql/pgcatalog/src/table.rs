@@ -15,7 +15,7 @@ use types::PgType;
 /// reads it.
 pub fn relation(schema: Option<&str>, name: &str, owner: Option<&str>, catalogs: &Arc<Catalogs>) -> Option<Relation> {
     let def = schema::find(schema, name).or_else(|| crate::extensions::view_in(schema?, name, catalogs.system()))?;
-    if let Some(query) = crate::rules::query(def, catalogs.system()) {
+    if let Some(query) = crate::rules::query(def, catalogs.system()).or_else(|| crate::watermarks::query(def)) {
         return Some(Relation::Query(query));
     }
     let is_readable = def.schema != PG_CATALOG || catalogs.system().may_read(owner, &def.name);
