@@ -1,7 +1,7 @@
 //! What reading chunks took: whoever reads for one scan adds to its [`ScanTally`], and who wants to know takes the
 //! [`ScanTotals`]. Counted per chunk, segment, read and batch, never per row; nobody reads a clock for it.
 
-use crate::{IndexKey, ReplicaId};
+use crate::ReplicaId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -102,26 +102,12 @@ counters! {
 struct LookedAt {
     chunks: BTreeMap<ReplicaId, bool>,
     segments: BTreeMap<(ReplicaId, u64), bool>,
-    indexes: Vec<IndexKey>,
 }
 
 impl ScanTally {
     pub fn chunk(&self, chunk: ReplicaId, read: bool) {
         let mut looked_at = self.looked_at.lock();
         *looked_at.chunks.entry(chunk).or_default() |= read;
-    }
-
-    /// An index has selected or ordered some rows.
-    pub fn index(&self, key: &IndexKey) {
-        let mut looked_at = self.looked_at.lock();
-        if !looked_at.indexes.contains(key) {
-            looked_at.indexes.push(key.clone());
-        }
-    }
-
-    /// Those that the scan has used so far.
-    pub fn indexes(&self) -> Vec<IndexKey> {
-        self.looked_at.lock().indexes.clone()
     }
 
     /// A segment of an opened chunk, by its number.

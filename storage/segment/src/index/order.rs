@@ -81,7 +81,6 @@ impl Lookups {
                 cursors.push(rank, cursor);
             }
         }
-        tally.index(index.key());
         Some(OrderedRows {
             index: Arc::clone(&index),
             bound: bound.clone(),

@@ -170,7 +170,6 @@ impl SortedIndex {
             }
         }
         (present.len() < keys.len()).then_some(())?;
-        tally.index(self.key());
         let scalar = |at: usize| match (keys.as_texts(), keys.get(at)) {
             (Some(texts), _) => Scalar::Text(texts.value(at).to_owned()),
             (None, ScalarRef::Int(value)) => Scalar::Int(value),

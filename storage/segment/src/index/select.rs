@@ -94,11 +94,7 @@ impl Search<'_> {
     /// `None` if it has more runs than `runs_max`, or than pay.
     fn rows(&self, located: &Located, runs_max: usize) -> Option<Vec<Range<u32>>> {
         match located {
-            Located::Keys(index, ordinals) => {
-                let rows = self.runs(index, ordinals, located.count(), runs_max)?;
-                self.tally.index(index.key());
-                Some(united(rows))
-            }
+            Located::Keys(index, ordinals) => self.runs(index, ordinals, located.count(), runs_max).map(united),
             Located::All(all) => {
                 let mut found = None::<Vec<Range<u32>>>;
                 for one in all {
