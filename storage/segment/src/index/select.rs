@@ -17,6 +17,8 @@ const COMPUTED_RUN_ROWS: usize = 2;
 const FEW_RUNS: usize = 64;
 /// Reading so many runs of an index costs as much as a selected row does.
 const RUNS_PER_ROW: usize = 64;
+/// So many more alternatives than keys of a list are looked up, because a scan has to test a row against each of them.
+const RANGES_PER_KEY: usize = 8;
 
 /// Gives the index of the key at this position, if the rows have one.
 pub(super) type IndexAt<'a> = &'a dyn Fn(usize) -> Option<Arc<SortedIndex>>;
@@ -68,27 +70,41 @@ impl Located {
 impl Search<'_> {
     fn locate(&self, lookup: &Lookup) -> Option<Located> {
         match lookup {
-            Lookup::Keys(ranges) => {
-                let index = ranges.index_in(self.indexes)?;
-                (ranges.prefixes.0.len() <= FEW_KEYS.max(self.rows_count / KEY_ROWS)).then_some(())?;
-                let (mut reader, mut ordinals) = (Reader::new(&index, self.tally), Vec::new());
-                ordinals.push(0..index.footer.unknown_count);
-                for prefix in &ranges.prefixes.0 {
-                    let (start, end) = ranges.ends(prefix);
-                    ordinals.push(reader.ordinals(&start, &end)?);
-                }
-                ordinals.retain(|range| !range.is_empty());
-                Some(Located::Keys(Arc::clone(&index), ordinals))
-            }
+            Lookup::Keys(ranges) => self.locate_keys(&[ranges]),
             Lookup::All(all) => {
                 let mut all = all.iter().filter_map(|one| self.locate(one)).collect::<Vec<_>>();
                 all.sort_by_cached_key(Located::count);
                 (!all.is_empty()).then_some(Located::All(all))
             }
             Lookup::Any(alternatives) => {
-                alternatives.iter().map(|one| self.locate(one)).collect::<Option<_>>().map(Located::Any)
+                let each =
+                    alternatives.iter().map(|one| if let Lookup::Keys(ranges) = one { Some(ranges) } else { None });
+                match each.collect::<Option<Vec<_>>>() {
+                    Some(all) if !all.is_empty() && all.iter().all(|it| it.index == all[0].index) => {
+                        self.locate_keys(&all)
+                    }
+                    _ => alternatives.iter().map(|one| self.locate(one)).collect::<Option<_>>().map(Located::Any),
+                }
             }
         }
+    }
+
+    /// The keys in any of these ranges of one index. They share a reader, which keeps the nodes that neighbours have in common.
+    fn locate_keys(&self, all: &[&KeyRanges]) -> Option<Located> {
+        let index = all[0].index_in(self.indexes)?;
+        let keys_max = FEW_KEYS.max(self.rows_count / KEY_ROWS);
+        let is_usable = |it: &&KeyRanges| it.prefixes.0.len() <= keys_max && index.footer.compares_with(&it.classes);
+        (all.len() <= RANGES_PER_KEY * keys_max && all.iter().all(is_usable)).then_some(())?;
+        let (mut reader, mut ordinals) = (Reader::new(&index, self.tally), Vec::new());
+        ordinals.push(0..index.footer.unknown_count);
+        for ranges in all {
+            for prefix in &ranges.prefixes.0 {
+                let (start, end) = ranges.ends(prefix);
+                ordinals.push(reader.ordinals(&start, &end)?);
+            }
+        }
+        ordinals.retain(|range| !range.is_empty());
+        Some(Located::Keys(Arc::clone(&index), ordinals))
     }
 
     /// `None` if it has more runs than `runs_max`, or than pay.
