@@ -11,7 +11,6 @@ use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 use proto::{ColumnPredicate, MovingBound, PredicateKind, Scalar, ScalarRef, ScanTally};
-use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -82,7 +81,8 @@ pub(super) enum Bounds<'a> {
 /// # Errors
 /// When the directory of series or a bloom filter cannot be read.
 pub(super) fn select(segment: &OpenSegment, input: &BlockReader, predicates: &[ColumnPredicate]) -> Result<Selection> {
-    select_counting(segment, input, predicates, &Indexes::of(segment, predicates, None), true, &input.tally)
+    let indexes = Indexes::of(segment, predicates, None, &input.tally);
+    select_counting(segment, input, predicates, &indexes, true, &input.tally)
 }
 
 /// The rows that may match, and those of an index in the order of the bound, if that pays.
@@ -95,8 +95,8 @@ pub fn selected_in_order(
     bound: &MovingBound,
     tally: &Arc<ScanTally>,
 ) -> Result<(Selection, Option<OrderedRows>)> {
-    let (input, indexes) =
-        (BlockReader::new(Arc::clone(segment), Arc::clone(tally)), Indexes::of(segment, predicates, Some(bound)));
+    let input = BlockReader::new(Arc::clone(segment), Arc::clone(tally));
+    let indexes = Indexes::of(segment, predicates, Some(bound), tally);
     let selection = select_counting(segment, &input, predicates, &indexes, true, tally)?;
     let ordered = indexes.lookups.as_ref().filter(|_| !selection.rows.is_empty());
     let ordered = ordered.and_then(|it| it.ordered(&|at| indexes.get(at), bound, selection.rows_count(), tally));
@@ -109,7 +109,8 @@ pub fn selected_in_order(
 /// When a bloom filter cannot be read.
 pub fn selected_pages(segment: &Arc<OpenSegment>, predicates: &[ColumnPredicate]) -> Result<Selection> {
     let input = BlockReader::new(Arc::clone(segment), Arc::default());
-    select_counting(segment, &input, predicates, &Indexes::of(segment, predicates, None), false, &input.tally)
+    let indexes = Indexes::of(segment, predicates, None, &input.tally);
+    select_counting(segment, &input, predicates, &indexes, false, &input.tally)
 }
 
 fn select_counting(
@@ -135,12 +136,6 @@ fn select_counting(
     });
     let usable = usable.collect::<Vec<_>>();
     let mut certain = usable.iter().map(|(at, ..)| *at).collect::<BTreeSet<_>>();
-    let present = LazyCell::new(|| {
-        let each = usable.iter().filter_map(|(_, predicate, leaf, root)| {
-            Some((indexes.present_keys(predicate, &input.tally)?, *leaf, *root))
-        });
-        each.collect::<Vec<_>>()
-    });
     let mut selected = Vec::new();
     for (number, group) in parquet.row_groups().iter().enumerate() {
         let rows = group.num_rows() as usize;
@@ -163,8 +158,8 @@ fn select_counting(
         }
         let before = rows_in(&kept);
         tally.rows_skipped_by_statistics.add(rows - before);
-        if before > 0 {
-            for (kind, leaf, root) in &*present {
+        for (at, kind) in &indexes.present {
+            if let Some((_, _, leaf, root)) = usable.iter().find(|(other, ..)| other == at) {
                 kept = pages(segment, number, &kept, kind, *leaf, *root);
             }
         }
@@ -222,7 +217,7 @@ fn select_any(
 ) -> Result<Vec<Range<u32>>> {
     let (each, mut all, mut union) = (ScanTally::default(), Vec::new(), Vec::new());
     for alternative in alternatives.chunks(1) {
-        let indexes = Indexes::of(segment, alternative, None);
+        let indexes = Indexes::of(segment, alternative, None, &input.tally);
         all.extend(select_counting(segment, input, alternative, &indexes, true, &each)?.rows);
     }
     all.sort_by_key(|rows| rows.start);

@@ -9,6 +9,7 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringArray};
 use arrow::datatypes::DataType;
 use proto::{ColumnId, IndexKey, KeyMaker, KeyMakers, KeyPart, ScalarRef};
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 /// Further parts of a key are left out, which bounds its length.
@@ -133,7 +134,9 @@ impl Source {
             Source::Column(column) => columns(*column),
             Source::Maker(maker, wanted) => {
                 let inputs = wanted.iter().map(|(column, ty)| decimals::cast(&columns(*column)?, ty).ok());
-                maker.values(&inputs.collect::<Option<Vec<_>>>()?)
+                let inputs = inputs.collect::<Option<Vec<_>>>()?;
+                // The rows stay, so a function that panics on one of them would stop the store after every start.
+                catch_unwind(AssertUnwindSafe(|| maker.values(&inputs))).ok()?
             }
         }
     }

@@ -148,7 +148,7 @@ impl Filter {
 
 impl SortedIndex {
     /// The keys that the filter does not rule out. `None` if that is all of them, or if it was not asked.
-    pub(crate) fn present_keys(&self, keys: &KeyList, tally: &ScanTally) -> Option<KeyList> {
+    pub(super) fn present_keys(&self, keys: &KeyList, tally: &ScanTally) -> Option<KeyList> {
         let filter = self.footer.filter.as_ref().filter(|_| !keys.is_empty())?;
         let class = Class::of(keys.get(0));
         (class != Class::Float && self.footer.compares_with(&[(0, class)])).then_some(())?;

@@ -76,7 +76,7 @@ impl OpenSegment {
         let keys = &self.record.sort[..self.record.sort.len().saturating_sub(1)];
         let searches = self.series.get().is_none() && predicates.clone().any(|it| keys.contains(&it.column));
         let directory = series::place(self.parquet()).filter(|_| wants_last || searches);
-        let indexes = Indexes::of(self, &[], None);
+        let indexes = Indexes::of(self, &[], None, tally);
         let listed =
             predicates.filter(|it| matches!(it.kind, PredicateKind::OneOf(_)) && !indexes.begins_with(it.column));
         let leaves = self.leaves_of(listed.map(|predicate| predicate.column));

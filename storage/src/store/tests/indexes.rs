@@ -362,6 +362,19 @@ fn key_lists_of_any_length_find_their_rows_and_absent_keys_cost_no_page() {
 }
 
 #[test]
+fn a_long_list_of_mostly_absent_keys_costs_only_the_rows_of_the_others() {
+    let (store, rows) = sealed(&SimVfs::new(1), PAGE_ROWS, 3);
+    store.set_indexes(list(1, &[NUMBER]), &makers);
+    store.index_due().unwrap();
+    let mut stored = rows.iter().filter_map(|row| row.number).collect::<Vec<_>>();
+    stored.sort_unstable();
+    let absent = (0..1500).map(|at| at * 600).filter(|number| stored.binary_search(number).is_err());
+    let kind = PredicateKind::one_of(absent.chain(rows[9].number).map(Scalar::Int));
+    let (matching, totals) = found(&store, vec![ColumnPredicate { column: NUMBER, kind }]);
+    assert_eq!((&matching[..], totals.rows_read), (&rows[9..10], 1));
+}
+
+#[test]
 fn an_indexed_plain_table_is_cached_and_a_text_key_costs_a_short_page() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
