@@ -51,7 +51,7 @@ impl Frames {
     pub(super) fn push(&mut self, bytes: &[u8], is_compressible: bool) -> Result<Place> {
         let compressor = self.compressor.as_mut().filter(|_| is_compressible);
         let compressed = compressor.and_then(|compressor| compressor.compress(bytes).ok());
-        let stored = compressed.as_deref().filter(|stored| stored.len() < bytes.len() / 4 * 3).unwrap_or(bytes);
+        let stored = compressed.as_deref().filter(|stored| stored.len() < bytes.len() / 8 * 7).unwrap_or(bytes);
         let (start, offset) = (self.buffer.len(), self.written_bytes + self.buffer.len() as u64);
         for length in [stored.len(), bytes.len()] {
             self.buffer.extend(u16::try_from(length).expect("nodes and pages are short").to_le_bytes());
