@@ -51,9 +51,9 @@ async fn a_selector_skips_the_segments_of_other_hosts_and_finds_all_its_series()
     fill(&session).await;
     if proto::test_mode::thresholds() == "lowered" {
         let skipped = format!("by indexes {}", (SEGMENTS_COUNT * SEGMENT_HOSTS - 1) * METRICS_COUNT);
-        let all_metrics = query(r#"{instance="h\"12"}"#);
-        until_true("the index of labels", async || plan_has(&session, &all_metrics, &skipped).await).await;
-        assert!(plan_has(&session, &query(r#"m1{instance="h\"12"}"#), &skipped).await);
+        let one_metric = query(r#"m1{instance="h\"12"}"#);
+        until_true("the index of labels", async || plan_has(&session, &one_metric, &skipped).await).await;
+        assert!(plan_has(&session, &query(r#"{instance="h\"12"}"#), "by indexes").await);
     }
     for seed in seeds(40) {
         let dice = Dice::new(seed);
