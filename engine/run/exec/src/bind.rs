@@ -371,6 +371,14 @@ impl BoundScan {
         self.learnt.lock().extend(kind.map(|kind| ColumnPredicate { column, kind }));
     }
 
+    /// As [`BoundScan::learn`], for what `find` says about its indexes.
+    pub(crate) fn learn_indexed(&self, find: impl FnOnce(&Indexes, Inputs<'_>) -> Option<ColumnPredicate>) {
+        let reads_all = self.limit.is_none() && self.last_point.is_none() && self.best_first.is_none();
+        let found = || reads_all.then(|| find(&self.indexes, self.inputs()))?;
+        let found = self.shortcuts.attempt(Shortcut::RuntimeFilters, found);
+        self.learnt.lock().extend(found);
+    }
+
     /// What reading took so far.
     pub(crate) fn totals(&self) -> ScanTotals {
         self.tally.totals()

@@ -27,6 +27,7 @@ mod indexes;
 mod joins;
 pub mod light;
 pub mod metrics;
+mod nearness;
 pub mod operators;
 pub mod parameter;
 mod pipeline;

@@ -164,6 +164,8 @@ impl TableDef {
                 None => RecipeForm::Lexemes(None),
             },
             ("gin", PgType::Jsonb) => RecipeForm::Members,
+            ("gist" | "spgist", PgType::Geometry(_)) => RecipeForm::Cells { is_on_earth: false },
+            ("gist" | "spgist", PgType::Geography(_)) => RecipeForm::Cells { is_on_earth: true },
             ("gin" | "gist", PgType::Array(element)) if is_compared_as_stored(element) => RecipeForm::Elements,
             _ => return None,
         };

@@ -31,6 +31,8 @@ pub enum RecipeForm {
     Members,
     /// Each three bytes in a row of a text, in whatever case.
     Trigrams,
+    /// The cells in which a `geometry` or a `geography` lies.
+    Cells { is_on_earth: bool },
 }
 
 impl IndexRecipe {

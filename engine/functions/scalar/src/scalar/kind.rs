@@ -278,6 +278,7 @@ kinds! {
         StDwithin = "st_dwithin", [WithinDistance];
         StDistance = "st_distance", [Distance];
         StDistancesphere = "st_distancesphere", [Distance, OnEarth];
+        Geography = "geography", [];
         GeographyCoveredby = "geography_coveredby", [BoxesOverlap, OnEarth];
         GeographyCovers = "geography_covers", [BoxesOverlap, OnEarth];
         GeographyIntersects = "geography_intersects", [BoxesOverlap, OnEarth];

@@ -1,7 +1,8 @@
 //! The engine's half of indexes. The store sorts the rows of each segment by the parts of a key, and knows plain columns itself.
 //!
 //! A `recipe` computes any other part for the store: one value for each row, or many `terms`. A `search` says what a filter requires
-//! of the parts, wherever `matching` finds the recipe's expression in it. `usage` tells which keys serve a scan.
+//! of the parts, wherever `matching` finds the recipe's expression in it. `shapes` has both for spatial indexes. `usage` tells which
+//! keys serve a scan.
 //!
 //! Invariants
 //! - A search is a hint. It never excludes a row that passes the filter, and the filter stays.
@@ -11,6 +12,7 @@
 mod matching;
 mod recipe;
 mod search;
+mod shapes;
 mod terms;
 mod usage;
 
@@ -20,8 +22,12 @@ pub use recipe::key_maker;
 pub use usage::serving_keys;
 
 use crate::conditions::Expr;
-use proto::{ColumnId, IndexKey, KeyPart};
+use arrow::array::ArrayRef;
+use geometry::cells::Space;
+use proto::{ColumnId, ColumnPredicate, IndexKey, KeyPart, PredicateKind};
+use recipe::Form;
 use std::sync::Arc;
+use terms::Terms;
 
 /// The indexes that the chunks of one scan have, or are about to get.
 #[derive(Default)]
@@ -45,6 +51,26 @@ impl Indexes {
 
     pub fn has_column(&self, column: ColumnId) -> bool {
         self.keys.iter().any(|key| key.parts.contains(&KeyPart::Column(column)))
+    }
+
+    /// What holds for the rows whose `value` is near one of some shapes. `held` gives those and their distances, and is asked only if
+    /// the value has a spatial index.
+    pub fn near(
+        &self,
+        value: &Expr,
+        space: Space,
+        inputs: Inputs<'_>,
+        held: impl FnOnce() -> Option<[ArrayRef; 2]>,
+    ) -> Option<ColumnPredicate> {
+        let (search, recipe) = self.recipes.iter().find_map(|recipe| match recipe.form {
+            Form::Terms(Terms::Cells(keyed)) => {
+                Some((shapes::search_for(keyed, recipe, value, space, inputs)?, recipe))
+            }
+            _ => None,
+        })?;
+        let [held, distances] = held()?;
+        let kind = PredicateKind::Indexed(Arc::new(shapes::near(search, recipe, &held, &distances)?));
+        Some(ColumnPredicate { column: ColumnId::ROW, kind })
     }
 
     /// The recipe whose values are in the order of the sort key `value`. If a scan can order that `by_itself`, as it does a numeric

@@ -195,7 +195,7 @@ fn test_of(term: &Expr) -> Option<(&Expr, Test)> {
 }
 
 /// That of a constant, or of a subquery that has run.
-fn known_value(expr: &Expr) -> Option<ScalarValue> {
+pub(super) fn known_value(expr: &Expr) -> Option<ScalarValue> {
     expr.downcast_ref::<Literal>().map(|constant| constant.value().clone()).or_else(|| subquery_value(expr))
 }
 

@@ -5,6 +5,7 @@
 
 use super::matching::{Inputs, are_alike, coalesced};
 use super::recipe::Recipe;
+use super::shapes;
 use crate::conditions::{Expr, call_with_text, like, listed, pieces, starting_with, text};
 use arrow::array::{Array, ArrayBuilder, ArrayRef, AsArray, BinaryBuilder, ListBuilder};
 use arrow::datatypes::DataType;
@@ -12,6 +13,7 @@ use datafusion::common::ScalarValue;
 use datafusion::physical_expr::expressions::Literal;
 use definitions::RecipeForm;
 use functions::{ScalarKind, ScalarProperty, physical_call};
+use geometry::cells::Space;
 use proto::IndexCondition::{self, All, Any, Is};
 use proto::letter_case::caseless;
 use proto::{KeyPart, PredicateKind, Scalar, jsonb};
@@ -36,6 +38,7 @@ pub(super) enum Terms {
     Elements,
     Members,
     Trigrams,
+    Cells(Space),
 }
 
 impl Terms {
@@ -45,6 +48,7 @@ impl Terms {
             RecipeForm::Elements => Terms::Elements,
             RecipeForm::Members => Terms::Members,
             RecipeForm::Trigrams => Terms::Trigrams,
+            RecipeForm::Cells { is_on_earth } => Terms::Cells(if *is_on_earth { Space::Earth } else { Space::Plane }),
             RecipeForm::Sorted(_) => return None,
         })
     }
@@ -52,6 +56,7 @@ impl Terms {
     /// A list of terms for each value.
     pub fn of_values(&self, values: &ArrayRef) -> Option<ArrayRef> {
         match self {
+            Terms::Cells(space) => shapes::cells(values, *space),
             Terms::Elements => values.as_list_opt::<i32>().map(|_| Arc::clone(values)),
             Terms::Lexemes(Some(configuration)) => lists(values, |text, terms| {
                 configuration.lexemes(text).for_each(|(lexeme, _)| terms.append_value(lexeme.as_bytes()));
@@ -79,6 +84,7 @@ impl Terms {
             Terms::Elements => elements(term, recipe, scanned),
             Terms::Members => members(term, recipe, scanned),
             Terms::Trigrams => patterns(term, recipe, scanned),
+            Terms::Cells(space) => shapes::required(*space, term, recipe, scanned),
         }
     }
 }

@@ -11,6 +11,7 @@ mod index;
 mod operand;
 mod search;
 
+pub use boxes::NearShapes;
 pub use condition::Inequality;
 
 use crate::joins::definition::{Expr, JoinDef, LEFT, values};
