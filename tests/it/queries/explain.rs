@@ -148,7 +148,7 @@ fn all<'a>(plan: &'a Value, wanted: &dyn Fn(&Value) -> bool) -> Vec<&'a Value> {
 }
 
 pub(super) fn scans(plan: &Value) -> Vec<&Value> {
-    all(plan, &|node| node["Node Type"] == "Seq Scan")
+    all(plan, &|node| node["Node Type"] == "Seq Scan" || node["Node Type"] == "Index Scan")
 }
 
 pub(super) fn nodes(plan: &Value) -> Vec<&Value> {

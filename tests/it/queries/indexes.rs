@@ -1,5 +1,6 @@
 //! Indexes, and conditions that the store evaluates. Each column is computed from a row's number, so the test knows every answer.
 
+use super::key_lists::rows_decoded;
 use crate::backups::backup::run;
 use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir, until_true};
 
@@ -150,4 +151,89 @@ async fn an_index_follows_its_rows_until_it_is_dropped() {
     let files_count = |node| std::fs::read_dir(cluster.data_dir(Member::Node(node)).join("indexes")).unwrap().count();
     session.run("DROP INDEX by_id; DROP TABLE restored").await;
     until_true("the removal of the files", async || files_count(0) + files_count(1) == 0).await;
+}
+
+const PEOPLE: &str = r#"CREATE TABLE people (time int NOT NULL, id int, team int, score numeric, email text,
+        name text COLLATE "en-x-icu", tags text[], bio text, city text);
+    SELECT create_hypertable('people', 'time', chunk_time_interval => 1000000, create_default_indexes => false);
+    ALTER TABLE people SET (timescaledb.compress);
+    INSERT INTO people SELECT n, k, k / 20, k / 4.0, 'U' || k || '@x', (ARRAY['a', 'B'])[1 + k % 2] || k, ARRAY['t' || k, 'all'],
+        'word' || k || 'x', 'c' || k FROM (SELECT n, n * 7919 % COUNT AS k FROM generate_series(0, COUNT - 1) n) numbers;
+    SELECT compress_chunk(c) FROM show_chunks('people') c"#;
+
+/// The name of an index, its definition, and queries that it must serve.
+const LOOKUPS: &[(&str, &str, &[&str])] = &[
+    ("by_team", "(team, id)", &["WHERE team = 7", "WHERE team = 7 ORDER BY id DESC LIMIT 3", "WHERE id IN (5, 77)"]),
+    ("by_score", "(score)", &["WHERE score BETWEEN 10 AND 12.5", "ORDER BY score DESC LIMIT 10"]),
+    ("by_email", "(lower(email))", &["WHERE lower(email) = 'u77@x'", "WHERE lower(email) LIKE 'u77@%'"]),
+    (
+        "by_name",
+        "(name)",
+        &[
+            "WHERE name = 'a70'",
+            "WHERE name > 'b5' ORDER BY name LIMIT 20",
+            "WHERE (name, id) < ('B501', 3) ORDER BY name DESC, id DESC LIMIT 20",
+        ],
+    ),
+    ("by_tags", "USING gin (tags)", &["WHERE tags @> '{all, t5}'", "WHERE tags && '{t5, t6}'"]),
+    ("by_bio", "USING gin (to_tsvector('simple', bio))", &["WHERE to_tsvector('simple', bio) @@ 'word77x:*'"]),
+];
+
+/// Of two indexes, and of their table.
+async fn scans_counts(session: &Session) -> [i64; 3] {
+    let sql = |name: &str| format!("SELECT idx_scan FROM pg_stat_user_indexes WHERE indexrelname = '{name}'");
+    let all = session.number("SELECT idx_scan FROM pg_stat_user_tables WHERE relname = 'people'").await;
+    [session.number(&sql("by_email")).await, session.number(&sql("by_tags")).await, all]
+}
+
+/// No lookup finds more than 20 rows.
+async fn lookups_decode_few_rows(rows_count: u32) {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(&PEOPLE.replace("COUNT", &rows_count.to_string())).await;
+    for (name, definition, queries) in LOOKUPS {
+        session.run(&format!("CREATE INDEX {name} ON people {definition}")).await;
+        for query in queries.iter().map(|rest| format!("SELECT * FROM people {rest}")) {
+            until_true(&query, async || (1..=100).contains(&rows_decoded(&session, &query).await)).await;
+            let plan = session.lines(&format!("EXPLAIN {query}")).await.join("\n");
+            assert!(plan.contains(&format!("Index Scan using {name} on people")), "{plan}");
+        }
+    }
+
+    let [by_email, by_tags, all] = scans_counts(&session).await;
+    session.run("PREPARE one(text) AS SELECT id FROM people WHERE lower(email) = lower($1)").await;
+    for id in 0..6 {
+        assert_eq!(session.number(&format!("EXECUTE one('U{id}@X')")).await, id);
+    }
+    assert_eq!(session.number("SELECT count(*) FROM people WHERE email LIKE '%U77@%'").await, 1);
+    assert_eq!(scans_counts(&session).await, [by_email + 6, by_tags, all + 6]);
+
+    // An index follows the default collation of its database.
+    session
+        .run("CREATE INDEX ON people (city); ALTER DATABASE postgres SET seriatim.default_collation = 'sv-x-icu'")
+        .await;
+    let page = "SELECT * FROM people WHERE city > 'C5' ORDER BY city LIMIT 5";
+    until_true(page, async || (1..=100).contains(&rows_decoded(&session, page).await)).await;
+    assert_eq!(session.value("SELECT city FROM people WHERE city > 'C5' ORDER BY city LIMIT 1").await, "c50");
+
+    // A condition that may not pass a policy is not looked up, so no count tells whether a hidden row meets it.
+    let sql = "CREATE ROLE reader; GRANT SELECT ON people TO reader; ALTER TABLE people ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY shown ON people USING (team = 1); SET ROLE reader";
+    session.run(sql).await;
+    for email in ["u25@x", "u77@x", "nobody"] {
+        let query = format!("SELECT * FROM people WHERE lower(email) = '{email}'");
+        assert!(plan_has(&session, &query, "using by_team on").await);
+        assert_eq!(rows_decoded(&session, &query).await, rows_decoded(&session, "SELECT * FROM people").await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_lookup_decodes_only_its_rows_and_is_counted() {
+    lookups_decode_few_rows(9_000).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow"]
+async fn a_lookup_decodes_no_more_rows_of_ten_times_the_table() {
+    lookups_decode_few_rows(90_000).await;
 }

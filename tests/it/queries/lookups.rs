@@ -72,7 +72,7 @@ async fn the_scan_rejects_documents_without_the_wanted_text_even_if_a_third_have
     for condition in ["doc ->> 'to' = 'Oslo'", r#"doc -> 'to' @> '"Rome"'"#, "doc -> 'to' ? 'Bern'"] {
         let sql = format!("SELECT count(*) FROM parcels WHERE {condition}");
         assert_eq!(session.number(&sql).await, 6000);
-        assert_eq!(counts(&session, &sql, "Scan on parcels", "rows=").await, [6000], "{condition}");
+        assert_eq!(counts(&session, &sql, " on parcels", "rows=").await, [6000], "{condition}");
     }
 }
 

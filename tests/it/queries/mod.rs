@@ -12,6 +12,7 @@ pub mod many_groups;
 pub mod metadata;
 pub mod nearest_rows;
 pub mod promql_in_sql;
+pub mod random_indexes;
 pub mod range_joins;
 pub mod repeated_steps;
 pub mod sealed_ranges;

@@ -22,7 +22,7 @@ async fn lookups_by_ranges_and_steps_do_not_grow_with_the_table() {
 
         let between = format!("SELECT * FROM {spans} ON time BETWEEN since AND since + 9");
         assert_eq!(counted(&session, &between, "Range Join", "rows=").await, 20);
-        assert_eq!(counted(&session, &between, "Scan on points", "rows=").await, 20);
+        assert_eq!(counted(&session, &between, " on points", "rows=").await, 20);
         // Each of the two nodes has this line.
         assert!(counted(&session, &between, "Runtime Filter: time, 2 ranges", "nodes: ").await <= 4);
 

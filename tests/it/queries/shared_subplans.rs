@@ -77,7 +77,7 @@ impl Twins {
 }
 
 fn scans_count(plan: &str) -> usize {
-    plan.matches("Seq Scan on readings").count()
+    plan.matches(" on readings").count()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -183,7 +183,7 @@ async fn shortcuts_are_declined_where_they_cost_more() {
         for _ in 0..10 {
             assert_eq!(session.number(&query).await, count * (count - 1) / 2);
         }
-        assert_eq!(rows_max(&session, &query, "Scan on payments").await, read);
+        assert_eq!(rows_max(&session, &query, " on payments").await, read);
     }
 }
 
@@ -194,12 +194,12 @@ async fn reports_read_and_join_only_what_they_need() {
     // Each of these operators would otherwise give at least 6,000 rows.
     for (title, most, query) in [
         (
-            "Scan on visits",
+            " on visits",
             300.0,
             format!("{period} SELECT sum(paid) FROM visits, p WHERE at >= start AND at < start + days"),
         ),
         (
-            "Scan on visits",
+            " on visits",
             300.0,
             format!("{period} SELECT sum(paid) FROM p LEFT JOIN visits ON at BETWEEN start AND start + days"),
         ),
@@ -211,14 +211,14 @@ async fn reports_read_and_join_only_what_they_need() {
                 .to_owned(),
         ),
         (
-            "Scan on visits",
+            " on visits",
             1_000.0,
             "SELECT count(*), sum(n) FROM (SELECT amount FROM sales GROUP BY 1 ORDER BY sum(day), 1 LIMIT 2) s
             JOIN (SELECT shop, paid, count(*) n FROM visits GROUP BY 1, 2) v ON shop = amount"
                 .to_owned(),
         ),
         (
-            "Scan on visits",
+            " on visits",
             2_000.0,
             "SELECT sum(a.paid * b.shop) FROM visits a JOIN visits b USING (id) WHERE a.at < '2025-01-19'".to_owned(),
         ),

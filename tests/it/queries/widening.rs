@@ -46,7 +46,7 @@ async fn first_rows_cost_the_same_in_ten_times_the_table() {
             "SELECT o.id, count(part) FROM orders o LEFT JOIN items i USING (id) GROUP BY 1 ORDER BY 1 LIMIT 5",
             "SELECT * FROM items WHERE id IN (SELECT id FROM orders ORDER BY id LIMIT 10)",
         ] {
-            let rows = counted(&session, sql, "Scan on items", "rows=").await;
+            let rows = counted(&session, sql, " on items", "rows=").await;
             assert!((1..=20).contains(&rows), "{rows} rows for {sql}");
         }
         let job = "SELECT * FROM (SELECT id FROM orders ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED) job";
