@@ -4,6 +4,14 @@
 //!
 //! Slices are as many as each has pages: a reader of one series then looks at a page in each slice, and a reader of a short
 //! time at all pages of one.
+//!
+//! A segment of a finished chunk has the whole time of its series. Its sparse series come first, in a slice of their own, so that each
+//! is one run. Only the dense ones, which have most of the rows, are cut by time. Here a and c are dense:
+//!
+//! ```text
+//! | bb d eee | aaaa cccc | aaaa cccc | aaaa cccc |
+//!   all days     Monday     Tuesday    Wednesday
+//! ```
 
 use super::sort::counting_sort;
 use super::{OpenSegment, PAGE_ROWS, ROW_GROUP_ROWS};
@@ -20,7 +28,11 @@ pub const WINDOW_LENGTH: usize = 256;
 /// More slices would make segments of many rows slow for readers of one series.
 const SLICES_MAX: usize = 32;
 /// Each slice repeats the keys of its series. Keys of this length cost more than all else in a row.
-const LONG_KEY_BYTES: usize = 64;
+pub(super) const LONG_KEY_BYTES: usize = 64;
+/// The dense series of a finished chunk get at most so many slices, because a reader of one series looks at each.
+const FINISHED_SLICES_MAX: usize = 16;
+/// A reader of one moment may meet so many times the rows that it met before the chunk was finished.
+const MOMENT_GROWTH_MAX: f64 = 1.05;
 /// Times that are looked at to find slices of equal size.
 const SAMPLED_ROWS: usize = 4096;
 
@@ -31,13 +43,57 @@ pub(super) struct Sliced {
     pub ends: Vec<usize>,
 }
 
+/// How the segments of a finished chunk are cut.
+#[derive(Clone, Copy)]
+pub struct Finish {
+    /// The part of the rows that a reader of one moment of all series has met so far, and should meet from now on.
+    pub(super) moment_share: f64,
+    /// A series with fewer rows is sparse.
+    pub(super) dense_rows_min: usize,
+    pub(super) slice_rows_min: usize,
+}
+
+impl Finish {
+    /// As `slice`. Also returns the rows that a reader of one moment of all series meets.
+    pub(super) fn slice(
+        self,
+        order: Option<UInt32Array>,
+        keys: &[ArrayRef],
+        time: &ArrayRef,
+    ) -> Result<(Sliced, usize)> {
+        let (rows, series) = (time.len(), series_of(order.as_ref(), keys)?.ranges());
+        let (mut is_sparse, mut sparse_rows) = (vec![false; rows], 0);
+        for at in series.into_iter().filter(|series| series.len() < self.dense_rows_min).flatten() {
+            is_sparse[order.as_ref().map_or(at, |order| order.value(at) as usize)] = true;
+            sparse_rows += 1;
+        }
+        let count = self.slice_count(sparse_rows, rows - sparse_rows);
+        if count < 2 {
+            return Ok((Sliced { order, ends: vec![rows] }, rows));
+        }
+        let sliced = by_time(order, time, count, |row| is_sparse[row])?;
+        let dense_slices = sliced.ends.len() - usize::from(sparse_rows > 0);
+        Ok((sliced, sparse_rows + (rows - sparse_rows) / dense_slices))
+    }
+
+    /// The fewest slices of the dense rows that make up for the sparse ones, which every reader of all series meets. If no number
+    /// does, it is the highest.
+    fn slice_count(self, sparse_rows: usize, dense_rows: usize) -> usize {
+        let most = (dense_rows / self.slice_rows_min).min(FINISHED_SLICES_MAX);
+        let room = self.moment_share * (sparse_rows + dense_rows) as f64 - sparse_rows as f64;
+        (1..most).find(|count| dense_rows as f64 <= *count as f64 * room * MOMENT_GROWTH_MAX).unwrap_or(most)
+    }
+}
+
 impl OpenSegment {
     /// The rows of each slice. A slice that ends with a full row group is taken for one with the next.
     pub fn slices(&self) -> Vec<Range<u32>> {
+        // The row groups of a window may be shorter (`Column::group_rows`).
+        let full_rows = if self.record.window.is_some() { ROW_GROUP_ROWS / 4 } else { ROW_GROUP_ROWS };
         let mut slices = Vec::<Range<u32>>::new();
         for (start, group) in self.group_starts.iter().zip(self.parquet().row_groups()) {
             let end = start + group.num_rows() as u32;
-            match slices.last_mut().filter(|last| last.len().is_multiple_of(ROW_GROUP_ROWS)) {
+            match slices.last_mut().filter(|last| last.len().is_multiple_of(full_rows)) {
                 Some(last) => last.end = end,
                 None => slices.push(*start..end),
             }
@@ -61,15 +117,29 @@ pub(super) fn slice(
     if count < 2 {
         return Ok(Sliced { order, ends: vec![rows] });
     }
-    let times = cast(time, &DataType::Int64)?;
+    by_time(order, time, count, |_| false)
+}
+
+/// Cuts sorted rows into at most so many slices of time. Rows that stay apart come before those, in a slice of their own.
+fn by_time(
+    order: Option<UInt32Array>,
+    time: &ArrayRef,
+    count: usize,
+    stays_apart: impl Fn(usize) -> bool,
+) -> Result<Sliced> {
+    let (rows, times) = (time.len(), cast(time, &DataType::Int64)?);
     let times = times.as_primitive::<Int64Type>();
     let time_of = |row: usize| if times.is_null(row) { i64::MAX } else { times.value(row) };
-    let starts = slice_starts(count, rows, time_of);
-    let slices =
-        (0..rows).map(time_of).map(|time| starts.partition_point(|start| *start <= time) as u8).collect::<Vec<_>>();
+    let sample = (0..rows).step_by((rows / SAMPLED_ROWS).max(1)).filter(|row| !stays_apart(*row));
+    let starts = slice_starts(count, sample.map(time_of).collect());
+    let slice_of = |row: usize| match stays_apart(row) {
+        true => 0,
+        false => 1 + starts.partition_point(|start| *start <= time_of(row)) as u8,
+    };
+    let slices = (0..rows).map(slice_of).collect::<Vec<u8>>();
     let mut placed = order.map_or_else(|| (0..rows as u32).collect(), |order| order.values().to_vec());
-    let ends = counting_sort(&mut placed, starts.len() + 1, |row| slices[*row as usize].into());
-    let ends = ends.into_iter().map(|end| end as usize).collect();
+    let ends = counting_sort(&mut placed, starts.len() + 2, |row| slices[*row as usize].into());
+    let ends = ends.into_iter().filter(|end| *end > 0).map(|end| end as usize).collect();
     Ok(Sliced { order: Some(placed.into()), ends })
 }
 
@@ -91,10 +161,10 @@ pub(super) fn series_of(order: Option<&UInt32Array>, keys: &[ArrayRef]) -> Resul
 }
 
 /// The first time of each slice but the first: about as many rows lie in each.
-fn slice_starts(count: usize, rows: usize, time_of: impl Fn(usize) -> i64) -> Vec<i64> {
-    let mut sample = (0..rows).step_by((rows / SAMPLED_ROWS).max(1)).map(time_of).collect::<Vec<_>>();
+fn slice_starts(count: usize, mut sample: Vec<i64>) -> Vec<i64> {
     sample.sort_unstable();
-    let mut starts = (1..count).map(|slice| sample[slice * sample.len() / count]).collect::<Vec<_>>();
+    let starts = (1..count).filter_map(|slice| sample.get(slice * sample.len() / count));
+    let mut starts = starts.copied().collect::<Vec<_>>();
     starts.dedup();
     starts.retain(|start| *start > sample[0]);
     starts
@@ -147,5 +217,16 @@ mod tests {
         let at_once = (0..100_000).map(|row| (row, 5)).collect::<Vec<_>>();
         assert_eq!(cut(&at_once).1, [100_000]);
         assert_eq!([8, 120].map(|key_bytes| slice_count(300_000, 60_000, key_bytes)), [6, 1]);
+    }
+
+    #[test]
+    fn dense_series_get_the_slices_that_make_up_for_the_sparse_ones() {
+        let count = |moment_share, sparse_rows: usize| {
+            let finish = Finish { moment_share, dense_rows_min: 256, slice_rows_min: 100 };
+            finish.slice_count(sparse_rows, 10_000 - sparse_rows)
+        };
+        assert_eq!([0, 500, 1000, 2000].map(|sparse_rows| count(0.2, sparse_rows)), [5, 7, 9, FINISHED_SLICES_MAX]);
+        assert_eq!(count(1.0, 500), 1);
+        assert_eq!(count(0.3 + 0.7 / 12.0, 3000), 12, "a segment that is written again keeps its slices");
     }
 }

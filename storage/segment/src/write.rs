@@ -6,7 +6,7 @@ use super::dictionary::expanded_bytes;
 use super::encode::{Column, Encoded, Encoder, properties};
 use super::profile::{SeriesProfile, WindowPlace, key_range, values_of};
 use super::series::{Directory, SeriesEnds};
-use super::slices::{Sliced, slice};
+use super::slices::{Finish, Sliced, slice};
 use super::sort::sorted_rows;
 use super::{KeyRange, Place, ROW_GROUP_ROWS, SEQ_COLUMN, SegmentRecord, file_name, parquet_error};
 use crate::error::{Result, StorageError};
@@ -98,11 +98,20 @@ pub fn same_seq(seq: CommitSeq, rows: usize) -> Seqs {
 /// What a new segment becomes a part of.
 #[derive(Clone, Copy, Default)]
 pub struct Destination {
-    /// A segment of a window is not cut into slices of time.
+    /// A segment of a window is not cut into slices of time, unless the window has a `finish`.
     pub window: Option<WindowPlace>,
+    pub finish: Option<Finish>,
     /// Other programs read it together with more files, and cast all to the types of the first. So its floats stay floats and
     /// its numerics become texts, which takes more room than decimals of a scale that its own values decide.
     pub is_shared: bool,
+}
+
+impl Destination {
+    /// For the window of a finished chunk. Series of at least `dense_rows_min` rows are cut into slices of at least `slice_rows_min`, so
+    /// that a reader of one moment of all series meets about this share of the rows. With a share of 1, there are no slices.
+    pub fn finished(moment_share: f64, dense_rows_min: usize, slice_rows_min: usize) -> Destination {
+        Destination { finish: Some(Finish { moment_share, dense_rows_min, slice_rows_min }), ..Destination::default() }
+    }
 }
 
 /// A segment that is ready to be written.
@@ -226,7 +235,7 @@ fn contents(
 ) -> Result<Contents> {
     let is_in_window = destination.window.is_some();
     let keys = sort.iter().map(|at| rows.column(*at, true)).collect::<Result<Vec<_>>>()?;
-    let (sliced, profile, series) = arrange(&keys, series_keys, is_in_window, rows.count())?;
+    let (sliced, profile, series) = arrange(&keys, series_keys, destination, rows.count())?;
     let range = keys.first().filter(|_| is_in_window || series_keys > 0).and_then(key_range);
     let last_rows = series.as_ref().map_or_else(|| Vec::<u32>::new().into(), |series| series.last_rows.clone());
     let group_rows = if is_in_window && series.is_some() { keys[0].group_rows() } else { ROW_GROUP_ROWS };
@@ -262,7 +271,7 @@ fn contents(
 fn arrange(
     sort: &[Column<'_>],
     series_keys: usize,
-    is_in_window: bool,
+    destination: Destination,
     rows_count: usize,
 ) -> Result<(Sliced, Option<SeriesProfile>, Option<SeriesEnds>)> {
     let all = values_of(sort);
@@ -270,8 +279,15 @@ fn arrange(
     let Some(time) = all.last().filter(|_| series_keys > 0) else { return Ok((whole, None, None)) };
     let (keys, profile) = (&all[..series_keys], SeriesProfile::of(&sort[..series_keys], whole.order.as_ref())?);
     let key_bytes = sort[..series_keys].iter().map(Column::entry_bytes).sum();
-    let sliced = if is_in_window { whole } else { slice(whole.order, keys, time, key_bytes)? };
-    let profile = profile.sliced(keys, sliced.order.as_ref(), sliced.ends.len())?;
+    let (sliced, moment_rows) = match (destination.window, destination.finish) {
+        (None, _) => (slice(whole.order, keys, time, key_bytes)?, None),
+        (Some(_), None) => (whole, None),
+        (Some(_), Some(finish)) => {
+            let (sliced, moment_rows) = finish.slice(whole.order, keys, time)?;
+            (sliced, Some(moment_rows as u32))
+        }
+    };
+    let profile = SeriesProfile { moment_rows, ..profile.sliced(keys, sliced.order.as_ref(), sliced.ends.len())? };
     let series = SeriesEnds::find(keys, time, sliced.order.as_ref())?;
     Ok((sliced, Some(profile), series))
 }

@@ -1,5 +1,6 @@
 //! The file `FORMAT`, which keeps a build away from a directory that it would misread.
 
+use super::state::Job;
 use super::{Core, Store};
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::FORMAT_VERSION_MIN;
@@ -10,7 +11,8 @@ use vfs::{Vfs, read_all};
 
 /// Covers the manifest, the log and the segments. Up to 5 the versions are those of the manifest.
 /// 6: segments may be in a tier, chunks have the version of their last move, and deletes files have packs.
-/// 7: chunks have dropped columns, which the identities of their rows leave out. The tier has `numeric` as text.
+/// 7: chunks have dropped columns, which the identities of their rows leave out. The tier has `numeric` as text. The
+///    segments of a window may have slices of time.
 const FORMAT: Window = Window { previous: 6, current: 7 };
 const FILE: &str = "FORMAT";
 const NEW_FILE: &str = "FORMAT.new";
@@ -43,6 +45,10 @@ impl Core {
             let _only_writer = self.durable.lock();
             self.format
                 .store(self.with_reserve(|| raise(self.unlimited_vfs.as_ref(), &self.dir, format))?, Ordering::SeqCst);
+            // Chunks are finished only in the current format.
+            let mut state = self.state.lock();
+            let all = state.chunks.walk().map(|(id, _)| id).collect::<Vec<_>>();
+            state.chunks.put_on_agenda(Job::Compaction, all);
         }
         Ok(())
     }

@@ -115,6 +115,8 @@ pub struct StoreOptions {
     pub window_segment_bytes: usize,
     /// For tests with few rows: even the shortest series get windows, and each window has several segments.
     pub has_small_windows: bool,
+    /// For tests with very few rows: every finished chunk becomes one window, whose slices of time may be tiny.
+    pub finishes_all_chunks: bool,
     /// Snapshots that old may be refused: removed rows that only they see are left out by merges.
     pub snapshot_age_max: Duration,
     pub log_segment_bytes_max: u64,
@@ -158,6 +160,7 @@ impl Default for StoreOptions {
             window_length: segment::WINDOW_LENGTH,
             window_segment_bytes: 64 << 20,
             has_small_windows: false,
+            finishes_all_chunks: false,
             snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
             log_buffer_bytes: 32 << 10,
@@ -214,6 +217,8 @@ struct Core {
     backlog: Mutex<Sizes>,
     /// The windows that compaction has made since the start.
     windows_count: AtomicU64,
+    /// No other lock is taken under it.
+    finishing: Mutex<maintenance::finishing::Finishing>,
     sealing: Mutex<()>,
     /// One spill at a time, as each needs a second copy of its rows.
     spilling: Mutex<()>,

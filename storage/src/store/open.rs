@@ -101,6 +101,7 @@ pub(super) fn open(
         merging: Mutex::default(),
         backlog: Mutex::default(),
         windows_count: AtomicU64::new(0),
+        finishing: Mutex::default(),
         sealing: Mutex::new(()),
         spilling: Mutex::new(()),
         resetting: Mutex::new(()),

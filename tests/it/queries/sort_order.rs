@@ -39,6 +39,38 @@ async fn one_series_of_an_aggregate_decodes_only_its_own_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_sparse_series_of_a_finished_chunk_lies_in_one_segment() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    let sql = "CREATE TABLE readings (time int NOT NULL, device int, value int, PRIMARY KEY (device, time));
+        SELECT create_hypertable('readings', 'time', chunk_time_interval => 1200);
+        CREATE MATERIALIZED VIEW sums WITH (timescaledb.continuous) AS
+        SELECT time_bucket(1, time) AS time, device, sum(value) AS value FROM readings GROUP BY 1, 2 WITH NO DATA";
+    session.run(sql).await;
+    // In each of four periods, every tenth device has 300 rows, and the others have two.
+    for start in (0..1200).step_by(300) {
+        let end = start + 300;
+        let rows = format!(
+            "INSERT INTO readings SELECT t, d, t FROM generate_series({start}, {end} - 1) t, generate_series(0, 59) d
+             WHERE d % 10 = 0 OR t % 150 = 0"
+        );
+        session.run(&rows).await;
+        session.run(&format!("CALL refresh_continuous_aggregate('sums', {start}, {end})")).await;
+        for table in ["readings", "sums"] {
+            session.run(&format!("SELECT reorder_chunk(c) FROM show_chunks('{table}') c")).await;
+        }
+    }
+    session.run("SET seriatim.use_continuous_aggregates = off").await;
+    for table in ["readings", "sums"] {
+        let query = format!("SELECT sum(value)::bigint FROM {table} WHERE device = 17 AND time BETWEEN 0 AND 1199");
+        assert_eq!(session.number(&query).await, (0..1200).step_by(150).sum::<i64>(), "{table}");
+        let plan = session.lines(&format!("EXPLAIN ANALYZE {query}")).await;
+        let counts = plan.iter().filter_map(|line| line.split_once(", segments ")?.1.split_once(" of "));
+        assert_eq!(counts.map(|(read, _)| read.parse::<u64>().unwrap()).sum::<u64>(), 1, "{plan:#?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn one_series_of_finished_or_imported_rows_decodes_only_its_own() {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;

@@ -62,9 +62,10 @@ async fn keep_up(world: Arc<World>, index: usize, interval: Duration) {
             world.history.lock().note_synced(index);
         }
         (0..store.seal_due().unwrap_or(0)).for_each(|_| world.count("seal"));
-        let windows_count = store.windows_count();
+        let (windows_count, finished_count) = (store.windows_count(), store.finished_count());
         (0..store.merge_due().unwrap_or(0)).for_each(|_| world.count("compaction"));
         (windows_count..store.windows_count()).for_each(|_| world.count(&format!("window in {:?}", world.workload)));
+        (finished_count..store.finished_count()).for_each(|_| world.count("finished chunk"));
     }
 }
 

@@ -22,6 +22,7 @@ pub fn draw(world: &World, index: usize) -> StoreOptions {
         merge_segments_min,
         window_length: one_of(&[4, 16, 64]),
         window_segment_bytes: 512,
+        finishes_all_chunks: index != 2,
         sync_delay: Duration::from_millis(if percent(50) { 200 } else { 1000 }),
         stage_wait_max: Duration::ZERO,
         lock_wait_max: Duration::ZERO,

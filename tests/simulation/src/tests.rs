@@ -37,6 +37,7 @@ const EXPECTED: &[&str] = &[
     "DDL",
     "decision applied without an fsync",
     "deleted value found before its purge",
+    "finished chunk",
     "group",
     "group left by a member",
     "hold given up for a short disk",

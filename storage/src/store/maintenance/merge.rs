@@ -4,7 +4,8 @@
 //! `plan` says what is due, and `schedule` what comes next. Here it is written by a `rewrite`, and `install` lists it. A segment whose
 //! rows are all removed goes as a whole (`expiry`). Tiered segments stay as they are.
 
-use super::plan::{Kind, Plan, positions_bytes_max};
+use super::plan::{Kind, Plan};
+use super::windows::positions_bytes_max;
 use crate::agenda::{Point, Watch};
 use crate::error::{Result, StorageError};
 use crate::manifest::deletes::{ChunkDeletes, emptied_by};
@@ -83,6 +84,7 @@ impl Core {
             let watch = self.watch(&state);
             (state.chunks.take_agenda(Job::Compaction, &watch), watch)
         };
+        self.add_superseded(&mut agenda);
         let unheeded = self.watch(&self.state.lock());
         agenda.iter().for_each(|id| self.estimate_backlog(*id, &unheeded));
         let (mut merged, mut failure, end) = (0, None, self.clock.elapsed() + ROUND_TIME);
@@ -143,9 +145,12 @@ impl Core {
             Err(StorageError::Conflict(_)) => return Ok(false),
             Err(error) => Err(error),
         };
-        if matches!(outcome, Ok(true)) && compaction.plan.kind == Kind::Lengthen {
+        if matches!(outcome, Ok(true)) && compaction.plan.kind.makes_window() {
             proto::mark!("compaction: windows are merged");
             self.windows_count.fetch_add(1, Ordering::Relaxed);
+        }
+        if matches!(compaction.plan.kind, Kind::Finish(_)) {
+            self.finishing.lock().note_merge(started, self.clock.elapsed(), matches!(outcome, Ok(true)));
         }
         if !matches!(outcome, Ok(true))
             && let Some(chunk) = self.state.lock().chunks.get_mut(&compaction.chunk)
@@ -158,7 +163,7 @@ impl Core {
 
     pub(in crate::store) fn write_compacted(&self, compaction: &Compaction) -> Result<Output<'_>> {
         let Compaction { chunk, layout, plan, deletes, horizon } = compaction;
-        let (options, dir, is_window) = (&self.options, self.segments_dir(), plan.kind == Kind::Lengthen);
+        let (options, dir, is_window) = (&self.options, self.segments_dir(), plan.kind.makes_window());
         let erased = self.state.lock().chunks.get(chunk).map(|it| it.dropped.erased.clone()).unwrap_or_default();
         let rewrite = Rewrite {
             core: self,
@@ -169,7 +174,7 @@ impl Core {
             erased,
             until: CommitSeq::MAX,
             segment_bytes: plan.segment_bytes(options),
-            is_for_tier: false,
+            destination: plan.destination(options),
         };
         let left = plan.segments.iter().filter(|it| emptied_by(deletes, &it.record).is_none_or(|seq| seq > *horizon));
         let sources = left.cloned().map(Source::Listed).collect::<Vec<_>>();

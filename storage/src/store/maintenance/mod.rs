@@ -2,7 +2,9 @@
 
 pub(super) mod background;
 mod expiry;
+pub(super) mod finishing;
 mod install;
+mod last_merge;
 pub(super) mod merge;
 mod plan;
 mod purge;
@@ -11,3 +13,4 @@ pub(super) mod reorder;
 mod schedule;
 pub(super) mod seal_queue;
 pub(super) mod vacuum;
+mod windows;

@@ -5,20 +5,20 @@
 //! - Neighbouring windows whose series are short become one window, which is long enough or many times as long. If that would not
 //!   lengthen the series, as with ids of traces, they stay as they are. A segment outside of a window counts as one.
 //! - Once nobody writes to the chunk, the short windows that are left over are merged too, and late rows enter their windows.
+//! - A finished chunk becomes one window if that helps, which `last_merge` decides. The two rules above leave that window alone.
 //!
 //! Invariants
 //! - Each plan leaves fewer windows, slices or removed rows, so compaction comes to an end.
 //! - A window is rewritten only to grow by half, or for late rows that are a tenth of it. That bounds the bytes written for a row.
 
+use super::last_merge::{Aim, largest};
+use super::windows::{Merged, Profiled, Window, moment_share, windows_of};
 use crate::agenda::{Point, Watch};
 use crate::manifest::deletes::{ChunkDeletes, emptied_by};
 use crate::store::StoreOptions;
-use crate::store::relocation::KEPT_PART;
-use crate::store::rewrite::Width;
 use proto::ChunkLayout;
 use segment::address::Part;
-use segment::{SKETCH_BUCKETS, Segment, SegmentRecord};
-use std::collections::BTreeMap;
+use segment::{Destination, PAGE_ROWS, Segment, SegmentRecord};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +32,8 @@ const FILLING_SMALL_BYTES: u64 = 16 << 10;
 const FILLING_TIME: Duration = Duration::from_secs(60);
 /// A chunk is at rest after so many times `seal_age` without a write.
 const REST_FACTOR: u32 = 2;
+/// A chunk whose table has a later one is finished after this part of `seal_age` without a write.
+const FINISHED_AGE_PART: u32 = 5;
 /// A segment is rewritten when one in so many of its rows is removed for good.
 const REMOVED_PART: u64 = 5;
 /// A segment of removed rows stays apart if it has so many.
@@ -46,11 +48,10 @@ const UNSLICED_PART: f64 = 4.0;
 /// Late rows enter a window when they are this part of it, unless it is already so many times as long as wanted.
 const LATE_PART: u64 = 10;
 const LENGTH_FACTOR_MAX: f64 = 4.0;
-/// About what `Positions` takes for rows that move together.
-const RUN_BYTES: f64 = 2.0;
 /// With `has_small_windows`, a window has about so many segments.
 const SMALL_WINDOW_SEGMENTS: u64 = 3;
-const POSITIONS_BYTES_MIN: usize = 1 << 20;
+/// A slice of a finished window has at least so many rows, because its last page is only partly filled.
+const SLICE_ROWS_MIN: usize = 3 * PAGE_ROWS;
 
 pub(super) struct Plan {
     pub(super) kind: Kind,
@@ -65,6 +66,19 @@ pub(super) enum Kind {
     Reorder,
     /// It makes one window.
     Lengthen,
+    /// The same, in a finished chunk.
+    Finish(Aim),
+}
+
+/// How far a chunk is from being finished.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// Release 0.5.0 may still get its segments, and would not expect slices of time in a window.
+    Unfinalized,
+    Unsealed,
+    Sealed,
+    /// It is sealed, and the node has a later chunk of its table.
+    Superseded,
 }
 
 /// One chunk, at one moment.
@@ -75,59 +89,53 @@ pub(super) struct Rules<'a> {
     pub(super) watch: &'a Watch,
     pub(super) delta_since: Duration,
     pub(super) last_write: Duration,
-    /// Only windows are planned, and as if the chunk were at rest.
+    pub(super) stage: Stage,
+    /// Only windows are planned, and as if the chunk were at rest and finished.
     pub(super) is_asked: bool,
-}
-
-struct Window<'a> {
-    segments: Vec<&'a Arc<Segment>>,
-    rows: u64,
-    raw_bytes: u64,
-    times: (i64, i64),
-}
-
-/// A window whose segments all have a profile.
-struct Profiled<'a> {
-    window: &'a Window<'a>,
-    length: f64,
-    run_length: f64,
-    slices_count: u32,
-    sketch: [f64; SKETCH_BUCKETS],
-}
-
-/// What some windows would be if they were merged.
-#[derive(Clone, Copy, Default)]
-struct Merged {
-    count: usize,
-    rows: u64,
-    /// Of the largest window, and of the largest one without slices.
-    rows_max: u64,
-    unsliced_rows_max: u64,
-    /// The sum of the lengths, each times its rows.
-    lengths: f64,
-    sketch: [f64; SKETCH_BUCKETS],
-    /// The sum of the squared norms of the windows' sketches.
-    squares: f64,
-    runs_count: f64,
-    width: Width,
 }
 
 impl Rules<'_> {
     /// The most urgent first. Plans may have segments in common, so only one is carried out.
     pub(super) fn due(&self, segments: &[Arc<Segment>]) -> Vec<Plan> {
-        let windows = windows_of(segments.iter().filter(|it| it.record.rows < APART_ROWS_MIN || !self.is_emptied(it)));
-        let mut plans = Vec::new();
+        let (windows, mut plans) = (self.windows(segments), Vec::new());
         if !self.is_asked {
             let worn = segments.iter().filter(|it| !self.is_emptied(it) && self.is_worn(&it.record));
             plans.extend(worn.map(|segment| Plan { kind: Kind::Combine, segments: vec![Arc::clone(segment)] }));
             self.combine(&windows, &mut plans);
         }
-        self.lengthen(&windows, &mut plans);
+        let mut profiled = self.profiled(&windows);
+        self.finish(&profiled, &mut plans);
+        profiled.retain(|it| !it.window.is_finished());
+        self.lengthen(&profiled, &mut plans);
         plans
     }
 
+    /// The segments of earlier releases whose records lack what plans need. Only the largest window needs a census.
+    pub(super) fn unprofiled(&self, segments: &[Arc<Segment>]) -> Vec<Arc<Segment>> {
+        let windows = self.windows(segments);
+        let profiled = self.profiled(&windows);
+        let sample = largest(&profiled).filter(|_| profiled.len() > 1 && self.stage != Stage::Unfinalized);
+        let uncounted = sample.into_iter().flat_map(|it| it.window.segments.iter().copied());
+        let uncounted = uncounted.filter(|it| it.record.series.as_ref().is_some_and(|series| series.census.is_none()));
+        let unlisted = segments.iter().filter(|it| it.record.series.is_none() && self.has_series(&it.record));
+        unlisted.map(Arc::clone).chain(uncounted.map(Arc::clone)).collect()
+    }
+
+    fn windows<'a>(&self, segments: &'a [Arc<Segment>]) -> Vec<Window<'a>> {
+        windows_of(segments.iter().filter(|it| it.record.rows < APART_ROWS_MIN || !self.is_emptied(it)))
+    }
+
+    /// Those that are sorted by series and have rows, in order of time.
+    fn profiled<'a>(&self, windows: &'a [Window<'a>]) -> Vec<Profiled<'a>> {
+        let sorted = windows.iter().filter(|window| window.segments.iter().all(|it| self.has_series(&it.record)));
+        let sorted = sorted.filter(|window| !window.segments.iter().all(|it| self.is_emptied(it)));
+        let mut profiled = sorted.filter_map(Profiled::of).collect::<Vec<_>>();
+        profiled.sort_by_key(|it| it.window.times);
+        profiled
+    }
+
     /// Whether the segment is in the layout's order, and that is by series and then by time.
-    pub(super) fn has_series(&self, record: &SegmentRecord) -> bool {
+    fn has_series(&self, record: &SegmentRecord) -> bool {
         let sort = &self.layout.sort;
         record.sort == *sort && sort.len() > 1 && sort.last() == self.layout.time.as_ref()
     }
@@ -147,13 +155,18 @@ impl Rules<'_> {
         self.is_asked || self.watch.has_reached(Point::Time(self.last_write + REST_FACTOR * self.options.seal_age))
     }
 
+    fn is_finished(&self) -> bool {
+        let quiet = Point::Time(self.last_write + self.options.seal_age / FINISHED_AGE_PART);
+        self.is_asked || self.stage == Stage::Superseded && self.watch.has_reached(quiet)
+    }
+
     fn combine(&self, windows: &[Window], plans: &mut Vec<Plan>) {
         if windows.len() < self.options.merge_segments_min {
             return;
         }
         let is_filling = !self.watch.has_reached(Point::Time(self.delta_since + FILLING_TIME));
         let small_bytes = if is_filling { FILLING_SMALL_BYTES } else { SMALL_BYTES };
-        let mut sized = windows.iter().filter(|window| window.segments.len() == 1).collect::<Vec<_>>();
+        let mut sized = windows.iter().filter(|it| it.segments.len() == 1 && !it.is_finished()).collect::<Vec<_>>();
         sized.sort_by_key(|window| window.raw_bytes);
         let mut rest = &sized[..];
         while let Some(smallest) = rest.first() {
@@ -168,11 +181,22 @@ impl Rules<'_> {
         }
     }
 
-    fn lengthen(&self, windows: &[Window], plans: &mut Vec<Plan>) {
-        let sorted = windows.iter().filter(|window| window.segments.iter().all(|it| self.has_series(&it.record)));
-        let sorted = sorted.filter(|window| !window.segments.iter().all(|it| self.is_emptied(it)));
-        let mut profiled = sorted.filter_map(Profiled::of).collect::<Vec<_>>();
-        profiled.sort_by_key(|it| it.window.times);
+    fn finish(&self, profiled: &[Profiled], plans: &mut Vec<Plan>) {
+        if self.stage == Stage::Unfinalized || self.stage == Stage::Unsealed && !self.is_asked {
+            return;
+        }
+        let (Some(aim), Some(host)) = (Aim::of(profiled, self.options), largest(profiled)) else { return };
+        let is_due = |merged: &Merged| {
+            let added_rows = merged.rows - merged.rows_max;
+            // The newest chunk of a table may only be pausing between two batches, which must not rewrite it for each tenth.
+            added_rows * LATE_PART >= host.window.rows
+                && (self.is_finished() || 2 * added_rows >= merged.rows_max && self.is_at_rest())
+        };
+        let groups = aim.groups(profiled, self.options, &is_due);
+        plans.extend(groups.into_iter().map(|group| Plan::of(Kind::Finish(aim), group.into_iter())));
+    }
+
+    fn lengthen(&self, profiled: &[Profiled], plans: &mut Vec<Plan>) {
         let (all, wanted) = (profiled.iter().fold(Merged::default(), Merged::with), self.options.window_length as f64);
         let reach = all.length();
         if reach * LENGTH_PART_MIN < wanted && !self.options.has_small_windows {
@@ -181,26 +205,26 @@ impl Rules<'_> {
         let gains =
             |it: &Profiled| it.run_length * GAIN_MIN <= reach || it.slices_count > 1 && reach * UNSLICED_PART >= wanted;
         let is_short = |it: &&Profiled| it.run_length < wanted && gains(it);
-        let (short, finished) = profiled.iter().partition::<Vec<_>, _>(is_short);
+        let (short, long) = profiled.iter().partition::<Vec<_>, _>(is_short);
         let mut rest = &short[..];
         while !rest.is_empty() {
-            let count = self.first_group(rest, &finished, &all);
+            let count = self.first_group(rest, &long, &all);
             plans.extend(count.map(|count| Plan::of(Kind::Lengthen, rest[..count].iter().map(|it| it.window))));
             rest = &rest[count.unwrap_or(1)..];
         }
-        // Only long windows take late rows. Those that are finished because nothing would lengthen them keep their slices.
-        for host in finished.into_iter().filter(|it| (wanted..wanted * LENGTH_FACTOR_MAX).contains(&it.run_length)) {
-            plans.extend(self.with_late_rows(host, &profiled));
+        // Only long windows take late rows. Those that stay as they are because nothing would lengthen them keep their slices.
+        for host in long.into_iter().filter(|it| (wanted..wanted * LENGTH_FACTOR_MAX).contains(&it.run_length)) {
+            plans.extend(self.with_late_rows(host, profiled));
         }
     }
 
     /// How many of the first short windows are due to be merged.
-    fn first_group(&self, short: &[&Profiled], finished: &[&Profiled], all: &Merged) -> Option<usize> {
+    fn first_group(&self, short: &[&Profiled], long: &[&Profiled], all: &Merged) -> Option<usize> {
         let (mut merged, mut end, mut is_full) = (Merged::default(), i64::MAX, false);
         for next in short {
             let (start, more) = (next.window.times.0, merged.with(next));
-            let after = finished.partition_point(|it| it.window.times.0 <= end);
-            if finished.get(after).is_some_and(|between| between.window.times.1 < start) {
+            let after = long.partition_point(|it| it.window.times.0 <= end);
+            if long.get(after).is_some_and(|between| between.window.times.1 < start) {
                 break;
             }
             if merged.count >= 2 && !self.fits(&more) {
@@ -237,15 +261,14 @@ impl Rules<'_> {
     }
 
     fn fits(&self, merged: &Merged) -> bool {
-        merged.count <= WINDOWS_MAX
-            && merged.width.fits(self.options)
-            && merged.runs_count * RUN_BYTES <= positions_bytes_max(self.options) as f64
+        merged.count <= WINDOWS_MAX && merged.fits(self.options)
     }
 }
 
-/// The memory in which a compaction remembers where its rows have gone.
-pub(super) fn positions_bytes_max(options: &StoreOptions) -> usize {
-    POSITIONS_BYTES_MIN.max(options.delta_bytes_max / KEPT_PART)
+impl Kind {
+    pub(super) fn makes_window(self) -> bool {
+        matches!(self, Kind::Lengthen | Kind::Finish(_))
+    }
 }
 
 impl Plan {
@@ -259,7 +282,7 @@ impl Plan {
 
     /// A failpoint that only the merge of windows has.
     pub(super) fn pass(&self, point: &str) {
-        if self.kind == Kind::Lengthen {
+        if self.kind.makes_window() {
             proto::failpoint::pass(point);
         }
     }
@@ -269,78 +292,30 @@ impl Plan {
         let usual = options.window_segment_bytes.min(options.segment_bytes_max / 2);
         let raw_bytes = self.segments.iter().map(|segment| segment.record.raw_bytes).sum::<u64>();
         match self.kind {
-            Kind::Lengthen if options.has_small_windows => {
+            Kind::Lengthen | Kind::Finish(_) if options.has_small_windows => {
                 usual.min(raw_bytes.div_ceil(SMALL_WINDOW_SEGMENTS) as usize)
             }
-            Kind::Lengthen => usual,
+            Kind::Lengthen | Kind::Finish(_) => usual,
             Kind::Combine | Kind::Reorder => usize::MAX,
         }
+    }
+
+    /// How the new segments are cut into slices.
+    pub(super) fn destination(&self, options: &StoreOptions) -> Destination {
+        let windows = windows_of(self.segments.iter());
+        let share = match self.kind {
+            Kind::Finish(Aim::SaveKeys) => 1.0,
+            Kind::Finish(Aim::GatherSparse) => moment_share(&windows),
+            // A segment that is rewritten alone stays a part of its finished window.
+            _ if windows.iter().any(Window::is_finished) => moment_share(&windows),
+            _ => return Destination::default(),
+        };
+        let slice_rows_min = if options.finishes_all_chunks { 1 } else { SLICE_ROWS_MIN };
+        Destination::finished(share, options.window_length, slice_rows_min)
     }
 
     /// On the disk.
     pub(super) fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.record.bytes).sum()
     }
-}
-
-fn windows_of<'a>(segments: impl Iterator<Item = &'a Arc<Segment>>) -> Vec<Window<'a>> {
-    let mut windows = BTreeMap::new();
-    for segment in segments {
-        let record = &segment.record;
-        let empty = || Window { segments: Vec::new(), rows: 0, raw_bytes: 0, times: (i64::MAX, i64::MIN) };
-        let window = windows.entry(record.window.map_or(record.number, |place| place.number)).or_insert_with(empty);
-        let (start, end) = record.time.unwrap_or((i64::MAX, i64::MAX));
-        window.segments.push(segment);
-        window.rows += record.rows;
-        window.raw_bytes += record.raw_bytes;
-        window.times = (window.times.0.min(start), window.times.1.max(end));
-    }
-    windows.into_values().collect()
-}
-
-impl<'a> Profiled<'a> {
-    fn of(window: &'a Window<'a>) -> Option<Profiled<'a>> {
-        let mut sum = Profiled { window, length: 0.0, run_length: 0.0, slices_count: 1, sketch: [0.0; SKETCH_BUCKETS] };
-        let (mut lengths, mut run_lengths) = (0, 0);
-        for segment in &window.segments {
-            let (rows, series) = (segment.record.rows, segment.record.series.as_ref()?);
-            lengths += u64::from(series.length) * rows;
-            run_lengths += u64::from(series.run_length) * rows;
-            sum.slices_count = sum.slices_count.max(series.slices_count);
-            sum.sketch.iter_mut().zip(series.sketch).for_each(|(sum, bucket)| *sum += f64::from(bucket));
-        }
-        (sum.length, sum.run_length) = (lengths as f64 / window.rows as f64, run_lengths as f64 / window.rows as f64);
-        Some(sum)
-    }
-}
-
-impl Merged {
-    fn with(mut self, next: &Profiled) -> Merged {
-        let Window { rows, raw_bytes, .. } = *next.window;
-        self.count += 1;
-        self.rows += rows;
-        self.rows_max = self.rows_max.max(rows);
-        self.unsliced_rows_max = self.unsliced_rows_max.max(if next.slices_count > 1 { 0 } else { rows });
-        self.lengths += next.length * rows as f64;
-        self.sketch.iter_mut().zip(next.sketch).for_each(|(sum, bucket)| *sum += bucket);
-        self.squares += squared(&next.sketch);
-        self.runs_count += rows as f64 / next.run_length;
-        self.width = self.width.plus(Width::of(next.slices_count.into(), rows, raw_bytes));
-        self
-    }
-
-    /// The sketches tell in how many of the windows a series has rows.
-    fn length(&self) -> f64 {
-        let overlap = if self.squares > 0.0 { squared(&self.sketch) / self.squares } else { 1.0 };
-        overlap.max(1.0) * self.lengths / self.rows.max(1) as f64
-    }
-
-    /// Whether each window loses its slices, or grows by half.
-    fn grows(&self) -> bool {
-        self.count > 0 && 3 * self.unsliced_rows_max <= 2 * self.rows
-    }
-}
-
-fn squared(sketch: &[f64]) -> f64 {
-    sketch.iter().map(|bucket| bucket * bucket).sum()
 }

@@ -4,7 +4,7 @@
 //! waited for `seal_age`, it goes ahead. So removals that keep coming do not starve it.
 
 use super::merge::{Compaction, watch_claimed};
-use super::plan::{Kind, Plan, Rules};
+use super::plan::{Kind, Plan, Rules, Stage};
 use crate::agenda::{Point, Watch};
 use crate::error::Result;
 use crate::manifest::deletes::{ChunkDeletes, emptied_by};
@@ -36,13 +36,14 @@ pub(super) struct Candidates {
     pub(super) deletes: Arc<ChunkDeletes>,
     delta_since: Duration,
     last_write: Duration,
+    stage: Stage,
     horizon: CommitSeq,
 }
 
 impl Candidates {
     fn rules<'a>(&'a self, options: &'a StoreOptions, watch: &'a Watch, is_asked: bool) -> Rules<'a> {
-        let Candidates { layout, deletes, delta_since, last_write, .. } = self;
-        Rules { options, layout, deletes, watch, delta_since: *delta_since, last_write: *last_write, is_asked }
+        let Candidates { delta_since, last_write, stage, .. } = *self;
+        Rules { options, layout: &self.layout, deletes: &self.deletes, watch, delta_since, last_write, stage, is_asked }
     }
 
     fn missorted(&self) -> impl Iterator<Item = &Arc<Segment>> {
@@ -68,14 +69,16 @@ impl Core {
         if !is_asked {
             plans.extend(self.reorderings(id, &chunk)?);
             // Windows come last, so that they find all their segments in order.
-            plans.sort_by_key(|plan| plan.kind == Kind::Lengthen);
+            plans.sort_by_key(|plan| plan.kind.makes_window());
         }
         self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments));
+        let pause_end = Point::Time(self.finishing.lock().paused_until);
+        plans.retain(|plan| is_asked || !matches!(plan.kind, Kind::Finish(_)) || watch.has_reached(pause_end));
         if !plans.is_empty() {
             // Something may stand in their way.
             watch.poll();
         }
-        plans.retain(|plan| plan.kind != Kind::Lengthen || self.has_disk_room(&self.segments_dir(), plan.bytes()));
+        plans.retain(|plan| !plan.kind.makes_window() || self.has_disk_room(&self.segments_dir(), plan.bytes()));
         let is_due = !plans.is_empty();
         let avoided = if is_asked || !is_due { Some(HashSet::new()) } else { self.avoided(id, watch) };
         let plan = avoided.and_then(|avoided| {
@@ -108,8 +111,8 @@ impl Core {
         let Some(chunk) = self.candidates(id) else { return self.note_backlog(id, std::iter::empty()) };
         let rules = chunk.rules(&self.options, watch, false);
         let plans = rules.due(&chunk.segments);
-        let unprofiled = chunk.segments.iter().filter(|it| lacks_profile(&rules, &it.record));
-        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(unprofiled).chain(chunk.missorted()));
+        let unprofiled = rules.unprofiled(&chunk.segments);
+        self.note_backlog(id, plans.iter().flat_map(|plan| &plan.segments).chain(&unprofiled).chain(chunk.missorted()));
     }
 
     fn note_backlog<'a>(&self, id: ReplicaId, segments: impl Iterator<Item = &'a Arc<Segment>>) {
@@ -134,6 +137,7 @@ impl Core {
             deletes: Arc::clone(&chunk.deletes),
             delta_since: chunk.delta_since,
             last_write: chunk.last_write.0,
+            stage: self.stage_of(chunk),
             horizon: state.horizon(self.clock.elapsed(), self.options.snapshot_age_max),
         })
     }
@@ -141,13 +145,15 @@ impl Core {
     /// First gives the segments of earlier releases their profiles and ranges.
     fn profiled_candidates(&self, id: ReplicaId, watch: &Watch) -> Result<Option<Candidates>> {
         while let Some(chunk) = self.candidates(id) {
-            let (rules, mut records) = (chunk.rules(&self.options, watch, false), Vec::new());
-            let old =
-                chunk.segments.iter().filter(|it| it.record.ranges.is_none() || lacks_profile(&rules, &it.record));
+            let unprofiled = chunk.rules(&self.options, watch, false).unprofiled(&chunk.segments);
+            let (unprofiled, mut records) = (unprofiled.iter().map(|it| it.record.number), Vec::new());
+            let unprofiled = unprofiled.collect::<HashSet<_>>();
+            let lacks_profile = |record: &SegmentRecord| unprofiled.contains(&record.number);
+            let old = chunk.segments.iter().filter(|it| it.record.ranges.is_none() || lacks_profile(&it.record));
             for segment in old.take(PROFILED_MAX) {
                 self.check()?;
                 let Some(open) = self.open_segment(id, segment, &ScanTally::default())? else { return Ok(None) };
-                let record = if lacks_profile(&rules, &open.record) { open.profiled(id)? } else { open.record.clone() };
+                let record = if lacks_profile(&open.record) { open.profiled(id)? } else { open.record.clone() };
                 records.push(open.ranged(record, chunk.layout.time));
             }
             if records.is_empty() {
@@ -226,10 +232,6 @@ impl Core {
             chunk.compaction_held_since = is_waiting.then(|| self.clock.elapsed());
         }
     }
-}
-
-fn lacks_profile(rules: &Rules, record: &SegmentRecord) -> bool {
-    record.series.is_none() && rules.has_series(record)
 }
 
 /// Whether compaction can wait for those who hold addresses. A long statement is waited for however many segments there are.

@@ -109,7 +109,7 @@ impl<'a> Merge<'a> {
     ) -> Result<Written> {
         let (Rewrite { core, chunk, layout, deletes, until, .. }, Cut { rows, batches }) = (self.rewrite, cut);
         let former = batches.into_iter().map(|batch| (batch.part, batch.positions)).collect::<Vec<_>>();
-        let destination = Destination { window, is_shared: self.rewrite.is_for_tier && core.has_current_format() };
+        let destination = Destination { window, ..self.rewrite.destination };
         let (record, order) = segment::write_in(destination, core.vfs.as_ref(), dir, *chunk, number, layout, rows)?;
         let mut new = (0..record.rows as u32).collect::<Vec<_>>();
         order.iter().flat_map(|order| order.values().iter().zip(0u32..)).for_each(|(at, to)| new[*at as usize] = to);

@@ -1,6 +1,6 @@
 //! Writes rows of a chunk anew, for compaction, reordering and tiers. It lists nothing, and holds no lock.
 //!
-//! A *sorted run* is a slice of time of a segment, or a whole window. `merge` reads some runs side by side, each a batch at a time,
+//! A *sorted run* is a slice of a segment, or the same slice of all segments of a window. `merge` reads some runs side by side, each a batch at a time,
 //! and cuts what has gathered at a key. `segment::write` sorts each cut. So memory holds a page of each column of each run and one
 //! new segment, however many rows there are. `positions` tells where each row has gone, and carries the removals over.
 //!
@@ -20,7 +20,7 @@ use super::{Core, StoreOptions};
 use crate::manifest::deletes::ChunkDeletes;
 use proto::purge::Columns;
 use proto::{ChunkLayout, CommitSeq, ReplicaId};
-use segment::PAGE_ROWS;
+use segment::{Destination, PAGE_ROWS};
 use std::path::Path;
 use wal::DiskSpace;
 
@@ -42,7 +42,8 @@ pub(super) struct Rewrite<'a> {
     pub(super) until: CommitSeq,
     /// The usual size of a new segment, in memory.
     pub(super) segment_bytes: usize,
-    pub(super) is_for_tier: bool,
+    /// Of all new segments, apart from their places in a window.
+    pub(super) destination: Destination,
 }
 
 /// What it takes to read some runs side by side.

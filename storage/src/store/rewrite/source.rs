@@ -84,16 +84,18 @@ impl Rewrite<'_> {
     pub(in crate::store) fn sorted_runs(&self, sources: Vec<Source>) -> Result<Vec<SortedRun>> {
         let (mut runs, mut windows) = (Vec::<SortedRun>::new(), BTreeMap::new());
         for source in sources {
-            let Some(window) = source.record().and_then(|record| record.window) else {
-                let slices = self.open(&source)?.slices();
-                runs.extend(slices.into_iter().map(|rows| SortedRun(vec![(source.clone(), rows)])));
-                continue;
+            let window = source.record().and_then(|record| record.window);
+            let profile = source.record().and_then(|record| record.series.as_deref());
+            let slices = match window.is_some() && profile.is_none_or(|profile| profile.slices_count == 1) {
+                true => vec![source.clone().whole().1],
+                false => self.open(&source)?.slices(),
             };
-            let at = *windows.entry(window.number).or_insert_with(|| {
-                runs.push(SortedRun(Vec::new()));
-                runs.len() - 1
-            });
-            runs[at].0.push(source.whole());
+            for (slice, rows) in slices.into_iter().enumerate() {
+                let next = runs.len();
+                let at = window.map_or(next, |place| *windows.entry((place.number, slice)).or_insert(next));
+                runs.extend((at == next).then(|| SortedRun(Vec::new())));
+                runs[at].0.push((source.clone(), rows));
+            }
         }
         let position = |source: &Source| Some(source.record()?.window?.position);
         runs.iter_mut().for_each(|run| run.0.sort_by_key(|(source, _)| position(source)));

@@ -4,6 +4,7 @@ mod asynchronous;
 mod blocks;
 mod discarding;
 mod faults;
+mod finished;
 mod growth;
 mod indexes;
 mod keys;

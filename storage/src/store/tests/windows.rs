@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use vfs::Fault;
 
-const CHUNK: ReplicaId = ReplicaId(1);
+pub(super) const CHUNK: ReplicaId = ReplicaId(1);
 const HOSTS: i64 = 40;
 
 /// Sixteen seals make a window, which has several segments. Small segments are not combined first.
-fn small_windows() -> StoreOptions {
+pub(super) fn small_windows() -> StoreOptions {
     StoreOptions { window_length: 32, window_segment_bytes: 8 << 10, merge_segments_min: 1000, ..options() }
 }
 
-fn host(number: i64) -> String {
+pub(super) fn host(number: i64) -> String {
     format!("host_{number:02}")
 }
 
@@ -35,23 +35,23 @@ fn seal_rounds(store: &Store, numbers: RangeInclusive<u64>) -> Vec<Row> {
     numbers.flat_map(round).collect()
 }
 
-fn records(store: &Store) -> Vec<SegmentRecord> {
+pub(super) fn records(store: &Store) -> Vec<SegmentRecord> {
     store.core.durable.lock().chunks[&CHUNK].segments.clone()
 }
 
 /// The windows, and the segments that belong to none.
-fn counts(store: &Store) -> (usize, usize) {
+pub(super) fn counts(store: &Store) -> (usize, usize) {
     let places = records(store).into_iter().map(|record| record.window).collect::<Vec<_>>();
     let windows = places.iter().flatten().map(|place| place.number).collect::<BTreeSet<_>>();
     (windows.len(), places.iter().filter(|place| place.is_none()).count())
 }
 
-fn of_host(number: i64) -> Vec<ColumnPredicate> {
+pub(super) fn of_host(number: i64) -> Vec<ColumnPredicate> {
     let text = Some(Scalar::Text(host(number)));
     vec![range(HOST, text.clone(), text)]
 }
 
-fn without(rows: &[Row], is_removed: impl Fn(i64) -> bool) -> Vec<Row> {
+pub(super) fn without(rows: &[Row], is_removed: impl Fn(i64) -> bool) -> Vec<Row> {
     rows.iter().filter(|row| !is_removed(row.time)).cloned().collect()
 }
 

@@ -11,7 +11,7 @@ use crate::store::replica::history::{ObjectAccess, Run};
 use crate::store::rewrite::{Merge, Rewrite, SortedRun, Source, Width, Written};
 use proto::{CommitSeq, ReplicaId};
 use segment::address::Part;
-use segment::{OpenSegment, Place, SegmentRecord, Shape, WindowPlace};
+use segment::{Destination, OpenSegment, Place, SegmentRecord, Shape, WindowPlace};
 use std::path::Path;
 use std::sync::Arc;
 use wal::replication::ExportHead;
@@ -65,7 +65,7 @@ impl Core {
             erased,
             until,
             segment_bytes,
-            is_for_tier: true,
+            destination: Destination { is_shared: self.has_current_format(), ..Destination::default() },
         };
         let written = Tiering { rewrite, output: &mut output, dir, deliver }.write(history.runs);
         written.inspect_err(|error| self.note_damage(id, error))?;

@@ -1,7 +1,7 @@
 //! The events that lives count.
 
 /// All that must have happened in a run, or it says nothing about it.
-pub(super) const SEEN: [&str; 54] = [
+pub(super) const SEEN: [&str; 56] = [
     "complete purge",
     "power cut within a purge",
     "spill of rows",
@@ -36,6 +36,8 @@ pub(super) const SEEN: [&str; 54] = [
     "merge",
     "window of several segments",
     "window beside tiers",
+    "finished window",
+    "window with slices of time",
     "window beside an open transaction",
     "ranges from footers",
     "vacuum",

@@ -95,6 +95,10 @@ impl Life {
         };
         life.open();
         life.store().attach(identity()).unwrap();
+        // The others live as before an upgrade is finalized.
+        if !seed.is_multiple_of(3) {
+            life.store().adopt_version(proto::version::protocol()).unwrap();
+        }
         life
     }
 
@@ -150,6 +154,7 @@ impl Life {
         // Small segments are combined before they can make a window, unless that takes many of them.
         let (merge_segments_min, window_length) = (self.dice.pick(&[2, 2, 1000]), self.dice.pick(&[6, 24]));
         let options = StoreOptions { merge_segments_min, window_length, window_segment_bytes: 512, ..options };
+        let options = StoreOptions { finishes_all_chunks: window_length == 6, ..options };
         let seal_bytes = self.dice.pick(&[2 << 10, 16 << 10, options.seal_bytes]);
         self.store = Some(open_at(&self.vfs, StoreOptions { seal_bytes, ..options }, &self.clock).unwrap());
         self.twin.indexes = None;

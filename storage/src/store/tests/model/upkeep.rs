@@ -95,6 +95,10 @@ impl Life {
         self.check_compacted();
         let manifest = Manifest::load(&self.vfs, Path::new(DIR)).unwrap().unwrap();
         let mut local = manifest.chunks.values().flat_map(|chunk| &chunk.segments).filter(|it| it.place.is_local());
+        let windows = local.clone().filter(|it| it.window.is_some()).filter_map(|it| it.series.as_deref());
+        for profile in windows.filter(|profile| profile.moment_rows.is_some()) {
+            self.counts.add(if profile.slices_count > 1 { "window with slices of time" } else { "finished window" });
+        }
         if self.bucket.is_none() && local.any(|it| it.window.is_some_and(|place| place.position > 0)) {
             self.counts.add("window of several segments");
         }
