@@ -24,6 +24,15 @@ impl Connection {
         self.send(Request::get(target).body(Body::empty())?).await
     }
 
+    /// The sum of a metric over all its labels, from the server's page of metrics.
+    pub async fn gauge(&mut self, name: &str) -> Result<f64> {
+        let (page, mut sum) = (self.get("/metrics").await?, 0.0);
+        for rest in str::from_utf8(&page)?.lines().filter_map(|line| line.strip_prefix(name)) {
+            sum += rest.rsplit(' ').next().unwrap_or_default().parse::<f64>()?;
+        }
+        Ok(sum)
+    }
+
     pub async fn remote_write(&mut self, body: Bytes) -> Result<()> {
         self.protobuf("/api/v1/write", body).await
     }

@@ -204,12 +204,7 @@ impl Servers {
     pub async fn gauge(&self, name: &str) -> Result<f64> {
         let mut sum = 0.0;
         for server in &self.all {
-            let page = Connection::open(server.http_addr).await?.get("/metrics").await?;
-            for line in str::from_utf8(&page)?.lines() {
-                if let Some(rest) = line.strip_prefix(name) {
-                    sum += rest.rsplit(' ').next().unwrap_or_default().parse::<f64>()?;
-                }
-            }
+            sum += Connection::open(server.http_addr).await?.gauge(name).await?;
         }
         Ok(sum)
     }

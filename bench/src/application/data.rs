@@ -23,6 +23,8 @@ pub enum Shape {
     Churn,
     /// No sensors, but 2,700 orders a day with 16 events each, for 372 days. `--series` is the number of orders in a day.
     Orders,
+    /// A narrow table of 20,000 series with rates from a row in 20 seconds to one a day, for 28 days. Statements are prepared.
+    Skewed,
 }
 
 /// Rows are numbered from zero in order of time, and the numbers go on after the end of the history.
@@ -68,6 +70,7 @@ impl Dataset {
             Shape::Dense => (50, 9),
             Shape::Fleet | Shape::Churn => (5000, 28),
             Shape::Orders => (2700, 372),
+            Shape::Skewed => (20_000, 28),
         };
         Dataset { shape, slots: slots.unwrap_or(usual_slots), days: days.unwrap_or(usual_days) }
     }
@@ -89,7 +92,7 @@ impl Dataset {
     pub fn schema(self) -> String {
         let (key, chunk) = match self.shape {
             Shape::Dense => ("text", ", chunk_time_interval => interval '1 day'"),
-            Shape::Fleet | Shape::Orders => ("int", ""),
+            Shape::Fleet | Shape::Orders | Shape::Skewed => ("int", ""),
             Shape::Churn => ("uuid", ""),
         };
         format!(
@@ -156,7 +159,7 @@ impl Series {
     pub fn key(&self) -> String {
         match self.shape {
             Shape::Dense => format!("machine-{:08}", self.slot),
-            Shape::Fleet | Shape::Orders => self.slot.to_string(),
+            Shape::Fleet | Shape::Orders | Shape::Skewed => self.slot.to_string(),
             Shape::Churn => format!("{:016x}{:016x}", self.hash(), mix(self.hash())),
         }
     }

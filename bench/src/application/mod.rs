@@ -1,13 +1,14 @@
 //! An application that keeps weeks of readings, and asks for another sensor each time.
 //!
 //! `data` makes the rows and `queries` the statements. A `side` is one of the systems that are compared, and `traffic` has the clients
-//! that keep a rate. A run leaves the rows as they were loaded, so that the next one can use them. `orders` is a shape with tables
-//! and statements of its own.
+//! that keep a rate. A run leaves the rows as they were loaded, so that the next one can use them. `orders` and `skewed` are shapes
+//! with tables and statements of their own.
 
 pub mod data;
 mod orders;
 pub mod queries;
 pub mod side;
+mod skewed;
 mod traffic;
 
 use crate::answers::{Row, difference};
@@ -86,6 +87,7 @@ async fn measure(args: &ApplicationArgs, data: Dataset) -> Result<()> {
     }
     match data.shape {
         Shape::Orders => orders::measure(args, &mut sides).await?,
+        Shape::Skewed => skewed::measure(args, &mut sides).await?,
         Shape::Dense | Shape::Fleet | Shape::Churn => measure_readings(args, &mut sides).await?,
     }
     for side in sides.iter().filter(|side| side.servers.is_none() && args.keep.is_none()) {
@@ -187,7 +189,8 @@ mod tests {
     #[ignore = "slow"]
     async fn a_small_run_leaves_its_data_to_the_next() -> Result<()> {
         let (own, kept) = (std::env::current_exe()?, tempfile::tempdir()?);
-        let flags = "application --only churn,orders --series 10 --days 8 --seconds 0 --traffic-seconds 1 --restarts 1";
+        let flags =
+            "application --only churn,orders,skewed --series 10 --days 8 --seconds 0 --traffic-seconds 1 --restarts 1";
         let mut args = ApplicationArgs::parse_from(flags.split(' '));
         args.place.seriatim = own.ancestors().nth(2).map(|dir| dir.join("seriatim"));
         args.keep = Some(kept.path().to_owned());

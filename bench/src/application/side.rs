@@ -3,15 +3,18 @@
 use super::data::{Dataset, END_S};
 use super::queries::{HOURLY, literal};
 use crate::answers::{Row, answer};
-use crate::cluster::{backend_id, until_idle, used_ms};
+use crate::cluster::{backend_id, local_backend, until_idle, used_ms};
 use crate::load::{connect, value};
 use crate::servers::Servers;
-use anyhow::{Context, Result, ensure};
+use crate::wire::Wire;
+use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use futures::SinkExt;
+use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::pin::pin;
-use tokio_postgres::Client;
+use tokio_postgres::config::Host;
+use tokio_postgres::{Client, Config};
 
 pub const COPY_ROWS: u64 = 100_000;
 const COPY_SLOTS: u64 = 1000;
@@ -39,6 +42,9 @@ pub struct Side {
 }
 
 impl Side {
+    /// The name that `prepare` gives its statement.
+    pub const PREPARED: &str = "measured";
+
     pub async fn ours(name: &'static str, data: Dataset, binary: &Path, root: &Path) -> Result<Side> {
         let servers = Servers::open(binary, &root.join(data.name()).join(name)).await?;
         let urls = servers.all.iter().map(|server| server.url.clone()).collect();
@@ -61,21 +67,44 @@ impl Side {
 
     /// New clients, which go to the servers in turn.
     pub async fn connect(&self, count: usize) -> Result<Vec<Client>> {
-        let settings = if self.servers.is_some() { OUR_SETTINGS } else { PEER_SETTINGS };
         let mut clients = Vec::new();
         for url in self.urls.iter().cycle().take(count) {
             let client = connect(url).await?;
-            client.batch_execute(&format!("SET search_path = {}, public; {settings}", self.data.name())).await?;
+            client.batch_execute(&self.settings()).await?;
             clients.push(client);
         }
         Ok(clients)
+    }
+
+    /// A new connection to each server, which has prepared the statement. Also returns the processes that work for them.
+    pub fn prepare(&self, statement: &str) -> Result<(Vec<Wire>, Vec<u32>)> {
+        let (mut wires, mut ids) = (Vec::new(), self.ids.clone());
+        for url in &self.urls {
+            let config = url.parse::<Config>()?;
+            let Some(Host::Tcp(host)) = config.get_hosts().first() else { bail!("{url} names no host for TCP") };
+            let port = config.get_ports().first().copied().unwrap_or(5432);
+            let addr = (host.as_str(), port).to_socket_addrs()?.next().context("the host has no address")?;
+            let mut wire = Wire::connect(addr, &format!("database\0{}\0", config.get_dbname().unwrap_or("postgres")))?;
+            wire.query(&self.settings())?;
+            wire.parse(Side::PREPARED, statement);
+            wire.sync()?;
+            if self.servers.is_none() {
+                ids.push(local_backend(wire.backend_id)?);
+            }
+            wires.push(wire);
+        }
+        Ok((wires, ids))
+    }
+
+    fn settings(&self) -> String {
+        let own = if self.servers.is_some() { OUR_SETTINGS } else { PEER_SETTINGS };
+        format!("SET search_path = {}, public; {own}", self.data.name())
     }
 
     /// Loads the tables, unless they may be kept and are complete.
     ///
     /// Returns the processor time in µs, which kept tables lack, and the bytes, each for one row.
     pub async fn load(&self, may_keep: bool) -> Result<[f64; 2]> {
-        let (client, schema, rows_count) = (&self.clients[0], self.data.name(), self.data.rows_count());
         let load_ms = if may_keep && self.is_loaded().await? {
             self.drop_new_rows().await?;
             self.settle("readings").await?;
@@ -83,6 +112,12 @@ impl Side {
         } else {
             self.fill().await?
         };
+        self.for_each_row(load_ms, self.data.rows_count()).await
+    }
+
+    /// Checks that `readings` has so many rows, and returns the figures of `load`.
+    pub async fn for_each_row(&self, load_ms: f64, rows_count: u64) -> Result<[f64; 2]> {
+        let (client, schema) = (&self.clients[0], self.data.name());
         let count = value(client, "SELECT count(*) FROM readings").await?;
         ensure!(count == rows_count.to_string(), "{count} of {rows_count} rows were stored");
         let bytes = match &self.servers {
@@ -174,6 +209,11 @@ impl Side {
         self.ids = servers.ids();
         self.clients = self.connect(self.urls.len()).await?;
         Ok(())
+    }
+
+    /// Uses the client whose processor time is counted.
+    pub async fn copy(&self, table: &str, text: String) -> Result<()> {
+        copy(&self.clients[0], table, text).await
     }
 
     pub async fn execute(&self, sql: &str) -> Result<()> {

@@ -13,6 +13,8 @@ pub struct Tables {
     pub size: u32,
     /// The queries are also measured at a tenth of the size.
     pub shows_growth: bool,
+    /// The size of each of these indexes is reported, and the time of the load that builds them.
+    pub indexes: &'static [&'static str],
     /// For our server.
     pub flags: &'static [&'static str],
     /// With their names. Only the last one may write, because the number of runs differs between servers.
@@ -37,6 +39,7 @@ const DEFAULT: Tables = Tables {
     fill: "",
     size: 0,
     shows_growth: true,
+    indexes: &[],
     flags: &[],
     queries: &[],
 };
@@ -77,6 +80,34 @@ pub const KEYS: Tables = Tables {
             Varying(|run| format!("SELECT * FROM tokens WHERE id > '{}' ORDER BY id LIMIT 20", uuid(run))),
         ),
         ("upsert of 100 new uuids into 1,000,000", Resizing { runs_max: 200, text: upsert }),
+    ],
+    ..DEFAULT
+};
+
+/// No index has the order of the rows.
+pub const INDEXES: Tables = Tables {
+    create: r#"CREATE TABLE members (id integer PRIMARY KEY, name text COLLATE "en-x-icu", score float8, token text);
+        CREATE INDEX by_score ON members (score);
+        CREATE INDEX by_token ON members (token text_pattern_ops);
+        CREATE INDEX by_name ON members (name)"#,
+    fill: "INSERT INTO members SELECT i, initcap(md5('name' || i)), i::bigint * 48271 % :size * 1000.0 / :size, md5('token' || i)
+        FROM generate_series(1, :size) i",
+    size: 1_000_000,
+    indexes: &["by_score", "by_token", "by_name"],
+    flags: SEALED,
+    queries: &[
+        (
+            "a page by an indexed number, of 1,000,000",
+            Varying(|run| format!("SELECT * FROM members WHERE score > {} ORDER BY score LIMIT 20", run * 37 % 999)),
+        ),
+        (
+            "the rows with a prefix of an indexed text",
+            Varying(|run| format!("SELECT * FROM members WHERE token LIKE '{}%' ORDER BY id", &uuid(run)[..5])),
+        ),
+        (
+            "a page of names in the order of a language",
+            Varying(|run| format!("SELECT * FROM members WHERE name > '{}' ORDER BY name LIMIT 20", &uuid(run)[..8])),
+        ),
     ],
     ..DEFAULT
 };
@@ -174,18 +205,23 @@ pub const LOGS: Tables = Tables {
                 || CASE i % 7 WHEN 0 THEN ' has cancelled job' ELSE ' has finished job' END
                 || i::bigint * 48271 % :size || ' after ' || i % 997 || ' ms'
             FROM generate_series(1, :size) i;
-        CREATE INDEX ON journal USING gin (to_tsvector('english', line))",
+        CREATE INDEX by_word ON journal USING gin (to_tsvector('english', line))",
     size: 1_000_000,
-    shows_growth: false,
+    shows_growth: true,
+    indexes: &["by_word"],
     flags: SEALED,
-    queries: &[(
-        "a rare word in indexed log lines",
-        Varying(|run| {
-            let word = format!("to_tsquery('english', 'job{run}')");
-            format!("SELECT * FROM journal WHERE to_tsvector('english', line) @@ {word} ORDER BY time")
-        }),
-    )],
+    queries: &[
+        ("a rare word in indexed log lines", Varying(|run| lines_with(&format!("job{run}")))),
+        // Six digits begin one job of a million, and eleven of ten million.
+        ("a prefix of rare words", Varying(|run| lines_with(&format!("job{}:*", 100_000 + run * 7919 % 900_000)))),
+    ],
 };
+
+fn lines_with(query: &str) -> String {
+    format!(
+        "SELECT * FROM journal WHERE to_tsvector('english', line) @@ to_tsquery('english', '{query}') ORDER BY time"
+    )
+}
 
 fn upsert(run: u32) -> String {
     let rows = (0..100).map(|row| format!("('{}', 1)", uuid(100 * run + row))).collect::<Vec<_>>();

@@ -50,6 +50,7 @@ pub struct LookupsArgs {
 enum Case {
     Pages,
     Keys,
+    Indexes,
     Queue,
     Chunks,
     Joins,
@@ -62,6 +63,7 @@ impl Case {
         match self {
             Case::Pages => Some(cases::PAGES),
             Case::Keys => Some(cases::KEYS),
+            Case::Indexes => Some(cases::INDEXES),
             Case::Queue => Some(cases::QUEUE),
             Case::Chunks => Some(cases::CHUNKS),
             Case::Joins => Some(cases::JOINS),
@@ -98,7 +100,7 @@ pub async fn run(args: &LookupsArgs) -> Result<()> {
 async fn compare(args: &LookupsArgs, tables: &Tables) -> Result<()> {
     let tenth = if tables.shows_growth { on_embedded(args, tables, tables.size / 10).await? } else { Vec::new() };
     let ours = on_embedded(args, tables, tables.size).await?;
-    report(tables, &ours, &on_postgres(args, tables).await?, &tenth)
+    report(&ours, &on_postgres(args, tables).await?, &tenth)
 }
 
 /// Runs on embedded servers, and leaves `pgbench` out.
@@ -154,17 +156,18 @@ async fn on_postgres(args: &LookupsArgs, tables: &Tables) -> Result<Vec<Runs>> {
 }
 
 /// `theirs` and `tenth` may be empty.
-fn report(tables: &Tables, ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Result<()> {
-    for (index, ((name, _), ours)) in tables.queries.iter().zip(ours).enumerate() {
+fn report(ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Result<()> {
+    for (index, ours) in ours.iter().enumerate() {
+        let name = &ours.name;
         let expected = theirs.get(index).into_iter().flat_map(|runs| &runs.answers);
         for (answer, expected) in ours.answers.iter().zip(expected) {
             ensure!(answer == expected, "{name}: the answer is {answer:?}, but PostgreSQL's is {expected:?}");
         }
         let beside = |others: &[Runs]| match others.get(index) {
-            Some(other) => format!("{:.3} | {:.2}", other.mean_ms, ours.mean_ms / other.mean_ms),
+            Some(other) => format!("{:.3} | {:.2}", other.figure, ours.figure / other.figure),
             None => "- | -".to_owned(),
         };
-        println!("| {name} | {:.3} | {} | {} |", ours.mean_ms, beside(theirs), beside(tenth));
+        println!("| {name} | {:.3} | {} | {} |", ours.figure, beside(theirs), beside(tenth));
     }
     Ok(())
 }
@@ -172,8 +175,11 @@ fn report(tables: &Tables, ours: &[Runs], theirs: &[Runs], tenth: &[Runs]) -> Re
 /// The values of all rows in their order, and the count from the command tag.
 type Answer = Vec<Option<String>>;
 
+/// One line of the report.
 struct Runs {
-    mean_ms: f64,
+    name: String,
+    /// The mean processor time in ms, unless the name has another unit.
+    figure: f64,
     answers: Vec<Answer>,
 }
 
@@ -190,11 +196,22 @@ impl Session {
     }
 
     async fn measure(&self, args: &LookupsArgs, tables: &Tables, size: u32) -> Result<Vec<Runs>> {
+        self.client.batch_execute(DROP_SCHEMA).await?;
+        let before_ms = used_ms(&self.ids)?;
         self.load(tables, size).await?;
-        let mut measured = Vec::new();
+        let mut figures = Vec::new();
+        if !tables.indexes.is_empty() {
+            figures.push(("loading with its indexes".to_owned(), used_ms(&self.ids)? - before_ms));
+        }
+        for index in tables.indexes {
+            let bytes = value(&self.client, &format!("SELECT pg_relation_size('{index}')")).await?.parse::<f64>()?;
+            figures.push((format!("the index `{index}`, MiB"), bytes / f64::from(1 << 20)));
+        }
+        let figures = figures.into_iter().map(|(name, figure)| Runs { name, figure, answers: Vec::new() });
+        let mut measured = figures.collect::<Vec<_>>();
         for (name, query) in tables.queries {
             let work = async |number| self.run(query, number).await;
-            measured.push(self.repeat(args, runs_max(query), work).await.context(*name)?);
+            measured.push(self.repeat(args, name, runs_max(query), work).await.context(*name)?);
         }
         Ok(measured)
     }
@@ -206,7 +223,7 @@ impl Session {
             false => format!("CREATE INDEX ON {name} (time DESC)"),
         });
         let fill = tables.fill.replace(":size", &size.to_string());
-        for step in [DROP_SCHEMA, schema, tables.create, &by_time, &fill, "VACUUM ANALYZE"] {
+        for step in [schema, tables.create, &by_time, &fill, "VACUUM ANALYZE"] {
             self.client.batch_execute(step).await.with_context(|| step.to_owned())?;
         }
         // Our indexes are built in the background, which can outlast one wait.
@@ -220,6 +237,7 @@ impl Session {
     async fn repeat(
         &self,
         args: &LookupsArgs,
+        name: &str,
         runs_max: u32,
         mut work: impl AsyncFnMut(u32) -> Result<Answer>,
     ) -> Result<Runs> {
@@ -233,8 +251,8 @@ impl Session {
             Ok((used_ms(&self.ids)? - before) / f64::from(count))
         };
         mean_ms(WARM_RUNS).await?;
-        let mean_ms = mean_ms(runs_max).await?;
-        Ok(Runs { mean_ms, answers })
+        let figure = mean_ms(runs_max).await?;
+        Ok(Runs { name: name.to_owned(), figure, answers })
     }
 
     async fn run(&self, query: &Query, number: u32) -> Result<Answer> {

@@ -76,6 +76,13 @@ pub async fn run(args: &MetricsArgs, series: u32, days: u32) -> Result<()> {
     }
     print_rows(["loading with its compaction, µs a sample", "bytes for a sample"], &loads);
     time_panels(&names, &systems, &history, args.seconds).await?;
+    let mut finished = Vec::new();
+    for (name, system) in names.iter().zip(&systems) {
+        system.finish().await.context(*name)?;
+        finished.push(system.bytes().await.context(*name)? / history.samples() as f64);
+    }
+    print_row("**with finished chunks:** bytes for a sample", &finished);
+    time_panels(&names, &systems, &history, args.seconds).await?;
     print_row("peak memory of a process, MiB", &systems.iter().map(System::peak_mib).collect::<Vec<_>>());
     Ok(())
 }
@@ -88,7 +95,7 @@ fn prepare(dir: &Path) -> Result<()> {
     std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())
 }
 
-/// Returns the processor time in µs and the bytes, each for one sample. Kept samples have no time, and the peers no bytes.
+/// Returns the processor time in µs and the bytes, each for one sample. Kept samples have no time.
 async fn load(system: &System, dir: &Path, history: &History) -> Result<[f64; 2]> {
     let (ids, is_kept, samples) = (system.ids(), dir.join(LOADED).exists(), history.samples());
     let before = used_ms(&ids)?;
@@ -104,14 +111,12 @@ async fn load(system: &System, dir: &Path, history: &History) -> Result<[f64; 2]
         System::Peer(_) => until_idle(&ids).await?,
     }
     let total_ms = if is_kept { f64::NAN } else { used_ms(&ids)? - before };
-    let mut bytes = f64::NAN;
     if let System::Ours(servers) = system {
         let rows = value(&connect(&servers.all[0].url).await?, "SELECT count(*) FROM prometheus").await?;
         ensure!(rows == samples.to_string(), "{rows} of {samples} samples were stored");
-        bytes = servers.table_bytes("prometheus").await?;
     }
     std::fs::write(dir.join(LOADED), "")?;
-    Ok([total_ms * 1e3 / samples as f64, bytes / samples as f64])
+    Ok([total_ms * 1e3 / samples as f64, system.bytes().await? / samples as f64])
 }
 
 async fn time_panels(names: &[&str], systems: &[System], history: &History, seconds: f64) -> Result<()> {
@@ -171,6 +176,25 @@ impl System {
         match self {
             System::Ours(servers) => servers.ids(),
             System::Peer(peer) => vec![peer.process.0.id()],
+        }
+    }
+
+    /// Does now what our servers would do when the samples' chunks have ended.
+    async fn finish(&self) -> Result<()> {
+        let System::Ours(servers) = self else { return Ok(()) };
+        let client = connect(&servers.all[0].url).await?;
+        client.batch_execute("SELECT reorder_chunk(chunk) FROM show_chunks('prometheus') chunk").await?;
+        servers.until_compacted().await
+    }
+
+    /// Of one replica, with its indexes. It is NaN for Prometheus, which still has many of the samples in its log.
+    async fn bytes(&self) -> Result<f64> {
+        match self {
+            System::Ours(servers) => servers.table_bytes("prometheus").await,
+            System::Peer(peer) => {
+                let bytes = Connection::open(peer.addr).await?.gauge("vm_data_size_bytes{").await?;
+                Ok(if bytes > 0.0 { bytes } else { f64::NAN })
+            }
         }
     }
 
