@@ -1,7 +1,7 @@
 //! Joins of positions with fences, the size of a stored position, and exact search in vectors, beside PostGIS and pgvector.
 
 use crate::args::PlaceArgs;
-use crate::cluster::{Mode, backend_id, used_ms};
+use crate::cluster::{Mode, backend_id, until_idle, used_ms};
 use crate::load::{connect, value};
 use crate::side_by_side::{print_header, print_row};
 use anyhow::{Context, Result, ensure};
@@ -19,6 +19,8 @@ const VEHICLES: u32 = 1000;
 const CORNERS: u32 = 16;
 const DIMENSIONS: u16 = 384;
 const SEARCHES: usize = 5;
+/// After the load, there is one wait for an idle server for so many positions.
+const WAIT_ROWS: u32 = 1_000_000;
 const DROP_SCHEMA: &str = "DROP SCHEMA IF EXISTS bench_positions CASCADE";
 const TABLES: &str = "CREATE SCHEMA bench_positions; SET search_path = bench_positions, public;
     CREATE EXTENSION IF NOT EXISTS postgis; CREATE EXTENSION IF NOT EXISTS vector;
@@ -28,6 +30,7 @@ const TABLES: &str = "CREATE SCHEMA bench_positions; SET search_path = bench_pos
 /// PostGIS builds an index of geometries by sorting, but one of geographies row by row, which takes minutes for the positions.
 const INDEXES: &str = "CREATE INDEX ON positions USING gist (place);
     CREATE INDEX ON fences USING gist (area); CREATE INDEX ON fences USING gist (center)";
+const OUR_INDEX: &str = "CREATE INDEX ON positions USING gist (place)";
 /// The box holds all that is within 500 m at these latitudes. It lets PostGIS use its index of the positions.
 const NEARBY: &str = "AND place && ST_Expand(center::geometry, 0.008, 0.0046)";
 
@@ -117,7 +120,8 @@ async fn measure(sides: &[Side], name: &str, queries: &[String], their_suffix: &
 /// A position costs what its table has more than one with only the times and the vehicles.
 async fn print_sizes(client: &Client, rows: u32) -> Result<()> {
     let size = async |table: &str| -> Result<f64> {
-        Ok(value(client, &format!("SELECT hypertable_size('{table}')")).await?.parse::<f64>()? / f64::from(rows))
+        let sql = format!("SELECT sum(table_bytes) FROM hypertable_detailed_size('{table}')");
+        Ok(value(client, &sql).await?.parse::<f64>()? / f64::from(rows))
     };
     for (table, columns) in [("bare", ""), ("floats", ", ST_X(place) AS x, ST_Y(place) AS y")] {
         let query = format!("SELECT time, vehicle{columns} FROM positions");
@@ -146,7 +150,7 @@ fn compress(table: &str) -> String {
 async fn load(side: &Side, args: &PositionsArgs) -> Result<()> {
     let (client, mut rng) = (&side.client, StdRng::seed_from_u64(1));
     let (before, after) = match side.is_ours {
-        true => (hypertable("positions"), compress("positions")),
+        true => (hypertable("positions"), format!("{}; {OUR_INDEX}", compress("positions"))),
         false => ("ALTER TABLE positions SET UNLOGGED; ALTER TABLE items SET UNLOGGED".to_owned(), INDEXES.to_owned()),
     };
     let fences = (0..args.fences).map(|id| fence(id, &mut rng)).collect::<Vec<_>>().join(",");
@@ -175,7 +179,12 @@ async fn load(side: &Side, args: &PositionsArgs) -> Result<()> {
     };
     copy(client, "positions", args.rows, position).await?;
     client.batch_execute(&after).await?;
-    Ok(client.batch_execute("VACUUM ANALYZE positions, fences, items").await?)
+    client.batch_execute("VACUUM ANALYZE positions, fences, items").await?;
+    // Our indexes are built in the background, which can outlast one wait.
+    for _ in 0..args.rows.div_ceil(WAIT_ROWS) {
+        until_idle(&side.ids).await?;
+    }
+    Ok(())
 }
 
 async fn copy(client: &Client, table: &str, rows: u32, mut write_row: impl FnMut(u32, &mut Vec<u8>)) -> Result<()> {
