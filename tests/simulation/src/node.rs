@@ -66,6 +66,7 @@ async fn keep_up(world: Arc<World>, index: usize, interval: Duration) {
         (0..store.merge_due().unwrap_or(0)).for_each(|_| world.count("compaction"));
         (windows_count..store.windows_count()).for_each(|_| world.count(&format!("window in {:?}", world.workload)));
         (finished_count..store.finished_count()).for_each(|_| world.count("finished chunk"));
+        (0..crate::indexes::build(store)).for_each(|_| world.count("index"));
     }
 }
 
