@@ -6,11 +6,12 @@ use crate::{
     Grantee, Grants, HeldRoles, Hints, Indexed, Job, JobRun, JobRuns, NodeDef, Publication, Restorable, Restorer, Role,
     SequenceDef, Servers, TypeDef, ViewDef, errors,
 };
-use definitions::{ColumnDef, SharedMap, TableDef};
+use definitions::{ColumnDef, DEFAULT_COLLATION, SharedMap, TableDef};
 use proto::{ClusterId, ColumnId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
+use types::Collation;
 
 /// Oids below it belong to PostgreSQL's own objects.
 pub const FIRST_USER_OID: u32 = 16384;
@@ -57,6 +58,9 @@ pub struct CatalogState {
     /// It was founded by release 0.5 or later. A restore takes this from the backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) reports_new_versions: bool,
+    /// The version of TimescaleDB that its founder has reported, if that was release 0.6 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timescaledb_version: Option<Arc<str>>,
     pub(crate) databases: SharedMap<String, Arc<Database>>,
     pub(crate) roles: Roles,
     pub(crate) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
@@ -233,6 +237,7 @@ impl CatalogState {
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             reports_new_versions: false,
+            timescaledb_version: None,
             databases: databases.into_iter().map(|database| (database.name.clone(), database)).collect(),
             roles,
             nodes: Arc::default(),
@@ -292,19 +297,33 @@ impl CatalogState {
     }
 
     /// For a cluster that is being founded.
-    pub fn set_first_version(&mut self, version: u32, reports_new_versions: bool) -> Result<()> {
-        self.reports_new_versions = reports_new_versions;
+    pub fn set_first_version(
+        &mut self,
+        version: u32,
+        reports_new_versions: bool,
+        timescaledb: Option<&str>,
+    ) -> Result<()> {
+        (self.reports_new_versions, self.timescaledb_version) = (reports_new_versions, timescaledb.map(Arc::from));
         self.raise_cluster_version(version)
     }
 
-    /// Whether its sessions report PostgreSQL 18 and TimescaleDB 2.28 by default.
-    pub fn reports_new_versions(&self) -> bool {
-        self.reports_new_versions
+    /// The versions of PostgreSQL and TimescaleDB that its sessions report by default.
+    pub fn reported_versions(&self) -> (&str, &str) {
+        match self.reports_new_versions {
+            true => ("18", self.timescaledb_version.as_deref().unwrap_or("2.28.3")),
+            false => ("15", "2.13.1"),
+        }
     }
 
     /// Those of `ALTER SYSTEM`.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// The collation that `ALTER DATABASE` or `ALTER SYSTEM` has given the texts of a database.
+    pub fn default_collation(&self, database: &str) -> Option<Collation> {
+        let mut stored = self.databases.get(database)?.settings.iter().chain(self.settings.iter());
+        Collation::named(stored.find(|(name, _)| name.eq_ignore_ascii_case(DEFAULT_COLLATION))?.1)
     }
 
     pub fn cluster(&self) -> ClusterId {
