@@ -20,7 +20,7 @@ const FILL: &str = "TRUNCATE plain, indexed;
     UPDATE cases SET g = NULL WHERE NOT ST_IsValid(flat) OR GeometryType(flat) = 'GEOMETRYCOLLECTION';
     INSERT INTO plain SELECT id, a, p::geometry, p, g FROM cases;
     INSERT INTO plain SELECT n, ST_SetSRID(far, (SELECT max(ST_SRID(a)) FROM cases)), far, far, far
-        FROM (SELECT n, ST_Point(-100 + n * 0.001, -50, 4326) AS far FROM generate_series(1000, 1400) n) rows;
+        FROM (SELECT n, ST_Point(-100 + n * 0.001, -50, 4326) AS far FROM generate_series(1000, 1400) n) far_rows;
     INSERT INTO indexed SELECT * FROM plain";
 /// `b`, `p` and `g` are the columns of a case.
 const CONDITIONS: [&str; 15] = [
@@ -41,6 +41,7 @@ const CONDITIONS: [&str; 15] = [
     "ST_DistanceSphere(spot, {p}::geometry) <= 20000",
 ];
 const CASES_COUNT: usize = 80;
+const ROWS_READ: &str = "SELECT coalesce(sum(rows_read), 0) FROM seriatim_information.consumers";
 
 async fn skips_rows(session: &Session, sql: &str) -> bool {
     session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("by indexes")
@@ -109,7 +110,14 @@ async fn constants_parameters_and_joins_find_positions_by_their_index() {
         ("EXECUTE near(-179.9, 0)", 4),
         ("EXECUTE near(179.8, 0)", 3),
     ] {
-        until_true(sql, async || skips_rows(&session, sql).await).await;
-        assert_eq!(session.number(sql).await, expected, "{sql}");
+        // The later runs have a cached plan.
+        for _ in 0..4 {
+            until_true(sql, async || {
+                let before = session.number(ROWS_READ).await;
+                assert_eq!(session.number(sql).await, expected, "{sql}");
+                session.number(ROWS_READ).await - before < 200
+            })
+            .await;
+        }
     }
 }
