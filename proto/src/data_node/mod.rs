@@ -207,6 +207,8 @@ pub struct FragmentRequest {
     pub is_brief: bool,
     /// Text columns of the answer may be dictionary-encoded, whatever the plan's schema says.
     pub takes_dictionaries: bool,
+    /// No policy or security barrier hides rows from its statement. Otherwise the counts of a scan must not tell where those lie.
+    pub sees_all_rows: bool,
     /// As [`SIMILARITY_THRESHOLDS`].
     pub similarity_thresholds: [f64; 3],
     pub shortcuts: Shortcuts,
@@ -233,6 +235,7 @@ impl FragmentRequest {
             shuffle: Shuffle::default(),
             is_brief: false,
             takes_dictionaries: false,
+            sees_all_rows: false,
             similarity_thresholds: SIMILARITY_THRESHOLDS,
             shortcuts: Shortcuts::default(),
             quota: None,

@@ -277,6 +277,7 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         now_us: fragment.now_us,
         quota: fragment.quota.map(|quota| v1::MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
         takes_dictionaries: fragment.takes_dictionaries,
+        sees_all_rows: fragment.sees_all_rows,
         node_number: fragment.node_number,
         disabled_shortcuts: fragment.shortcuts.to_string(),
         similarity_thresholds: Some(fragment.similarity_thresholds)
@@ -365,6 +366,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
         similarity_thresholds: fragment.similarity_thresholds.try_into().unwrap_or(SIMILARITY_THRESHOLDS),
         is_brief: false,
         takes_dictionaries: fragment.takes_dictionaries,
+        sees_all_rows: fragment.sees_all_rows,
         node_number: fragment.node_number,
         quota: fragment.quota.map(|quota| MemoryQuota { role: quota.role, bytes_max: quota.bytes_max }),
     })

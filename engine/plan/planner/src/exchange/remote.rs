@@ -308,6 +308,7 @@ pub(crate) fn request(
         shuffle,
         is_brief: false,
         takes_dictionaries: false,
+        sees_all_rows: !scope.hides_rows(),
         similarity_thresholds: *similarity_thresholds,
         quota: quota.clone(),
         node_number: context.nodes.number(node),
