@@ -120,4 +120,16 @@ async fn constants_parameters_and_joins_find_positions_by_their_index() {
             .await;
         }
     }
+    // The counts of a scan would show how many hidden rows lie near a place.
+    let policy = "CREATE ROLE tenant; GRANT SELECT ON positions, depots TO tenant; ALTER TABLE positions ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY own ON positions USING (id % 2 = 0); SET ROLE tenant";
+    session.run(policy).await;
+    for rest in [
+        "JOIN depots ON ST_DWithin(center, place::geography, 1200)",
+        "WHERE ST_DWithin(place, ST_Point(179.9, 0.1, 4326), 0.01)",
+    ] {
+        for _ in 0..4 {
+            assert!(!skips_rows(&session, &format!("SELECT id FROM positions {rest}")).await, "{rest}");
+        }
+    }
 }

@@ -113,6 +113,7 @@ pub(crate) struct BoundScan {
     node_number: u32,
     predicates: Vec<ColumnPredicate>,
     indexes: Arc<Indexes>,
+    sees_all_rows: bool,
     /// The condition of the filter above and its columns, if it gives further predicates once subqueries have run.
     awaited: Option<(Arc<dyn PhysicalExpr>, SchemaRef)>,
     /// Further predicates, from a join above.
@@ -161,6 +162,7 @@ impl BoundScan {
             limit: scan.limit,
             clock,
             shortcuts: request.shortcuts,
+            sees_all_rows: request.sees_all_rows,
             query: request.query,
             snapshot: chunks.as_of.unwrap_or(request.snapshot),
             window: chunks.window.clone().map(Arc::new),
@@ -371,10 +373,10 @@ impl BoundScan {
         self.learnt.lock().extend(kind.map(|kind| ColumnPredicate { column, kind }));
     }
 
-    /// As [`BoundScan::learn`], for what `find` says about its indexes.
+    /// As [`BoundScan::learn`], for what `find` says about its indexes. Such a condition may not pass a policy.
     pub(crate) fn learn_indexed(&self, find: impl FnOnce(&Indexes, Inputs<'_>) -> Option<ColumnPredicate>) {
         let reads_all = self.limit.is_none() && self.last_point.is_none() && self.best_first.is_none();
-        let found = || reads_all.then(|| find(&self.indexes, self.inputs()))?;
+        let found = || (reads_all && self.sees_all_rows).then(|| find(&self.indexes, self.inputs()))?;
         let found = self.shortcuts.attempt(Shortcut::RuntimeFilters, found);
         self.learnt.lock().extend(found);
     }

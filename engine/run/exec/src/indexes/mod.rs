@@ -6,7 +6,8 @@
 //!
 //! Invariants
 //! - A search is a hint. It never excludes a row that passes the filter, and the filter stays.
-//! - It is made only of the filter right above a scan, so a condition that may not pass a row-level policy uses no index.
+//! - It is made only of the filter right above a scan, so a condition that may not pass a row-level policy uses no index. A join
+//!   of shapes makes one only if no policy applies to the statement.
 //! - The errors of a recipe reach nobody. The store returns such rows for every search.
 
 mod matching;
