@@ -15,8 +15,10 @@ use definitions::{IndexRecipe, RecipeForm, Settings};
 use functions::rows::reshaped;
 use lowering::{Evaluator, Surroundings};
 use parking_lot::Mutex;
-use proto::{ColumnId, KeyMaker, KeyPart};
+use proto::budget::allowance::Allowance;
+use proto::{ColumnId, Error, KeyMaker, KeyPart, SqlState};
 use semantics::plans::replace_up;
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -28,6 +30,13 @@ use types::{Collator, TimeZone};
 const COMPILED_MAX: usize = 4096;
 /// What the functions of a recipe may make for one batch of rows.
 const BYTES_MAX: usize = 256 << 20;
+/// They are interrupted after so many checks, which come at most every 20 ms. A store that closes waits for the batch.
+const CHECKS_MAX: u32 = 500;
+
+thread_local! {
+    /// How often this thread's latest [`guarded`] work has been checked.
+    static CHECKS_COUNT: Cell<u32> = const { Cell::new(0) };
+}
 
 pub(crate) struct Recipe {
     pub part: KeyPart,
@@ -71,7 +80,7 @@ impl Recipe {
         if let Some(known) = COMPILED.lock().get(text) {
             return known.clone();
         }
-        let recipe = Recipe::compile(text).map(Arc::new);
+        let recipe = guarded(|| Recipe::compile(text)).map(Arc::new);
         let mut compiled = COMPILED.lock();
         if compiled.len() >= COMPILED_MAX {
             compiled.clear();
@@ -213,8 +222,18 @@ impl KeyMaker for Recipe {
             Form::Sorted(key) => self.kept(&self.evaluated(&key.of_value, columns)?),
             Form::Terms(terms) => terms.of_values(&self.evaluated(&self.value, columns)?),
         };
-        resources::interrupt::allowance(BYTES_MAX).run(compute).ok()?.filter(|_| self.has_its_zones())
+        guarded(compute).filter(|_| self.has_its_zones())
     }
+}
+
+/// `None` also if the work panics, or takes too much memory or time. It may run on a thread of the store, which a panic would stop.
+fn guarded<T>(work: impl FnOnce() -> Option<T>) -> Option<T> {
+    CHECKS_COUNT.set(0);
+    let check = || match CHECKS_COUNT.replace(CHECKS_COUNT.get() + 1) < CHECKS_MAX {
+        true => Ok(()),
+        false => Err(Error::new(SqlState::QUERY_CANCELED, "the expression of an index takes too long")),
+    };
+    Allowance { bytes_max: BYTES_MAX, check }.run(work).ok()?
 }
 
 /// The optimizer computes the parts of a query that read no column, and the evaluator does not.
