@@ -113,9 +113,13 @@ impl TableDef {
 
     /// The keys of the first items of a B-tree, up to one that nodes cannot compute.
     fn sorted_keys(&self, index: &IndexDef, items_count: usize, default: Option<Collation>) -> Vec<Vec<KeyPart>> {
-        let (mut keys, mut equal) = (Vec::new(), Vec::new());
+        let (mut keys, mut equal) = (Vec::new(), Vec::<KeyPart>::new());
         for (at, item) in index.items.iter().enumerate().take(items_count) {
             let Some((part, ty)) = self.equal_part(item).zip(self.item_type(item)) else { break };
+            // A key is of no use in the segments that are older than one of its columns.
+            if at > 0 && self.columns.iter().any(|column| column.missing.is_some() && reads(item, column.id)) {
+                keys.push(equal.clone());
+            }
             let declared = index.sorting_of(at).collation.or_else(|| self.implied_collation(item));
             let collation = declared.filter(|own| !own.is_default()).or(default);
             let collation = collation.filter(|own| own.is_linguistic() && ty.is_collatable());
@@ -195,6 +199,13 @@ impl TableDef {
             IndexItem::Column { column, .. } => self.column_by_id(*column).map(|column| &column.ty),
             IndexItem::Expression(stored) => stored.expr().ok().map(|expr| &expr.ty),
         }
+    }
+}
+
+fn reads(item: &IndexItem, id: ColumnId) -> bool {
+    match item {
+        IndexItem::Column { column, .. } => *column == id,
+        IndexItem::Expression(stored) => stored.reads(id),
     }
 }
 
