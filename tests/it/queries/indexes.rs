@@ -158,8 +158,7 @@ const PEOPLE: &str = r#"CREATE TABLE people (time int NOT NULL, id int, team int
     SELECT create_hypertable('people', 'time', chunk_time_interval => 1000000, create_default_indexes => false);
     ALTER TABLE people SET (timescaledb.compress);
     INSERT INTO people SELECT n, k, k / 20, k / 4.0, 'U' || k || '@x', (ARRAY['a', 'B'])[1 + k % 2] || k, ARRAY['t' || k, 'all'],
-        'word' || k || 'x', 'c' || k FROM (SELECT n, n * 7919 % COUNT AS k FROM generate_series(0, COUNT - 1) n) numbers;
-    SELECT compress_chunk(c) FROM show_chunks('people') c"#;
+        'word' || k || 'x', 'c' || k FROM (SELECT n, n * 7919 % COUNT AS k FROM generate_series(0, COUNT - 1) n) numbers"#;
 
 /// The name of an index, its definition, and queries that it must serve.
 const LOOKUPS: &[(&str, &str, &[&str])] = &[
@@ -191,6 +190,7 @@ async fn lookups_decode_few_rows(rows_count: u32) {
     let cluster = Cluster::start(Shape::Embedded).await;
     let session = cluster.connect().await;
     session.run(&PEOPLE.replace("COUNT", &rows_count.to_string())).await;
+    session.run(&SEAL.replace("events", "people")).await;
     for (name, definition, queries) in LOOKUPS {
         session.run(&format!("CREATE INDEX {name} ON people {definition}")).await;
         for query in queries.iter().map(|rest| format!("SELECT * FROM people {rest}")) {

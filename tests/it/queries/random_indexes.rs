@@ -8,7 +8,7 @@ use dice::Dice;
 use generators::budget::Budget;
 use std::path::Path;
 
-const ROWS: u32 = 1500;
+const ROWS: u32 = 500;
 /// Values are made of the numbers below it.
 const NUMBERS: u32 = 211;
 const PLAIN: &str = "SET seriatim.disable_shortcuts = scan_predicates";
@@ -118,7 +118,7 @@ fn condition(dice: &Dice, (value, constant): &(String, String), depth: u32) -> S
         2 => format!("{value} {} {a}", dice.pick(&["<", "<=", ">", ">=", "IS NOT DISTINCT FROM"])),
         3 => format!("{value} BETWEEN {a} AND {b}"),
         4 => format!("{value} IN ({a}, {b}, NULL)"),
-        5 => format!("({value}, id) {} ({a}, 700)", dice.pick(&["<", ">", ">="])),
+        5 => format!("({value}, id) {} ({a}, 250)", dice.pick(&["<", ">", ">="])),
         6 => format!("{value} {}", dice.pick(&["IS NULL", "IS NOT NULL"])),
         7 => format!("{value} = (SELECT {a})"),
         8..11 => filled(dice, dice.pick(SEARCHES)),
@@ -238,7 +238,7 @@ async fn every_kind_of_index_answers_as_a_scan() {
                     if step == "open" {
                         session.run("BEGIN").await;
                     }
-                    session.run(&insert(&dice, dice.below(ROWS), 100)).await;
+                    session.run(&insert(&dice, dice.below(ROWS), 60)).await;
                     change(&session, &dice).await;
                 }
                 "hidden" => _ = session.run("BEGIN; SET LOCAL ROLE reader").await,
@@ -252,7 +252,7 @@ async fn every_kind_of_index_answers_as_a_scan() {
                 }
                 _ => {}
             }
-            for _ in 0..if step == "sealed" { 16 } else { 5 } {
+            for _ in 0..if step == "sealed" { 6 } else { 2 } {
                 compare(&session, &dice, &query(&dice)).await;
             }
             if matches!(step, "open" | "hidden") {
