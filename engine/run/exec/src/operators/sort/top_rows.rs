@@ -57,6 +57,10 @@ impl SortBound {
     /// Moves the bound to the `x` in a condition like `a < x OR a = x AND b > y`.
     fn follow(&self, condition: &Arc<dyn PhysicalExpr>, bound: &Bound) -> Result<()> {
         condition.apply(|part| {
+            // A computed key has constants of its own.
+            if part == &self.key {
+                return Ok(TreeNodeRecursion::Jump);
+            }
             // The condition begins with `false` if nothing comes before `x`, because that is NULL.
             if let Some(literal) = part.downcast_ref::<Literal>() {
                 if bound.rows.order.nulls_first && *literal.value() == ScalarValue::Boolean(Some(false)) {
