@@ -1,39 +1,42 @@
 //! The store's chunks as the engine reads them.
 
+use crate::index_scans::IndexScans;
 use crate::waiting::{BlockingRows, Opening};
 use arrow::array::RecordBatch;
 use exec::{Batches, ChunkPortions, ChunkRequest, ChunkRows, ChunkStore, ready_rows};
 use proto::bucket::Fetch;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, Portion, ReplicaId, Result, ScanTally, TxnId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, Error, IndexKey, Portion, ReplicaId, Result, ScanTally, TxnId};
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, StorageError, Store};
 
-pub(crate) struct Chunks(pub Arc<Store>);
+#[derive(Clone)]
+pub(crate) struct Chunks {
+    pub store: Arc<Store>,
+    pub index_scans: Arc<IndexScans>,
+}
 
-impl Chunks {
-    /// Converts the errors of reading a chunk, and notes damage.
-    fn failure(&self, chunk: ReplicaId) -> impl Fn(StorageError) -> Error + Clone + Send + use<> {
-        let store = Arc::clone(&self.0);
-        move |error| {
-            store.note_damage(chunk, &error);
-            Error::from(error)
-        }
+/// Converts the errors of reading a chunk, and notes damage.
+fn failure(store: &Arc<Store>, chunk: ReplicaId) -> impl Fn(StorageError) -> Error + Clone + Send + use<> {
+    let store = Arc::clone(store);
+    move |error| {
+        store.note_damage(chunk, &error);
+        Error::from(error)
     }
+}
 
-    fn pieces(&self, request: ScanRequest, count: usize) -> Result<Vec<ChunkRows>> {
-        let failed = self.failure(request.chunk);
-        let pieces = self.0.scan(request).and_then(|scan| scan.pieces(count)).map_err(&failed)?;
-        Ok(pieces.into_iter().map(|piece| rows(piece, failed.clone())).collect())
-    }
+fn in_pieces(store: &Arc<Store>, request: ScanRequest, count: usize) -> Result<Vec<ChunkRows>> {
+    let failed = failure(store, request.chunk);
+    let pieces = store.scan(request).and_then(|scan| scan.pieces(count)).map_err(&failed)?;
+    Ok(pieces.into_iter().map(|piece| rows(piece, failed.clone())).collect())
+}
 
-    fn portions(&self, request: ScanRequest) -> Result<ChunkPortions> {
-        let failed = self.failure(request.chunk);
-        let portions = self.0.scan(request).map_err(&failed)?.best_first();
-        Ok(Box::new(portions.map(move |portion| {
-            let portion = portion.map_err(&failed)?;
-            Ok(Portion { rows: portion.rows.map(|scan| rows(scan, failed.clone())), rest: portion.rest })
-        })))
-    }
+fn in_portions(store: &Arc<Store>, request: ScanRequest) -> Result<ChunkPortions> {
+    let failed = failure(store, request.chunk);
+    let portions = store.scan(request).map_err(&failed)?.best_first();
+    Ok(Box::new(portions.map(move |portion| {
+        let portion = portion.map_err(&failed)?;
+        Ok(Portion { rows: portion.rows.map(|scan| rows(scan, failed.clone())), rest: portion.rest })
+    })))
 }
 
 fn for_store(request: ChunkRequest) -> ScanRequest {
@@ -94,39 +97,52 @@ impl<F: Fn(StorageError) -> Error + Send> Batches for Rows<F> {
 
 impl ChunkStore for Chunks {
     fn scan(&self, request: ChunkRequest, pieces: usize) -> Result<Vec<ChunkRows>> {
-        let (store, reads_bucket) = (Arc::clone(&self.0), self.reads_bucket(request.chunk));
+        let (store, reads_bucket) = (Arc::clone(&self.store), self.reads_bucket(request.chunk));
         if let Some(window) = request.window.clone() {
-            let failed = self.failure(request.chunk);
+            let failed = failure(&store, request.chunk);
             let open = move || -> Result<ChunkRows> {
                 let changes = store.changes(&for_store(request), &window).map_err(&failed)?;
                 Ok(ready_rows(changes.map(move |batch| batch.map_err(&failed))))
             };
             return Ok(vec![if reads_bucket { Box::new(BlockingRows::new(open)) as ChunkRows } else { open()? }]);
         }
+        self.index_scans.note(&store, &request);
         let mut opening = Opening::new(store, for_store(request));
         if reads_bucket && opening.awaited().is_some() {
-            return Ok(vec![opening.into_rows(|it| Ok(Chunks(it.store).pieces(it.request, 1)?.remove(0)))]);
+            return Ok(vec![opening.into_rows(|it| Ok(in_pieces(&it.store, it.request, 1)?.remove(0)))]);
         }
-        self.pieces(opening.request, pieces)
+        in_pieces(&self.store, opening.request, pieces)
     }
 
     fn best_first(&self, request: ChunkRequest) -> Result<ChunkPortions> {
         if request.window.is_some() {
             return self.in_one_portion(request);
         }
+        self.index_scans.note(&self.store, &request);
         if self.reads_bucket(request.chunk) {
-            let opening = Opening::new(Arc::clone(&self.0), for_store(request));
-            return Ok(opening.into_portions(|it| Chunks(it.store).portions(it.request)));
+            let opening = Opening::new(Arc::clone(&self.store), for_store(request));
+            return Ok(opening.into_portions(|it| in_portions(&it.store, it.request)));
         }
-        self.portions(for_store(request))
+        in_portions(&self.store, for_store(request))
+    }
+
+    fn index_keys(&self, chunks: &[ReplicaId]) -> Vec<IndexKey> {
+        let mut each = chunks.iter().map(|chunk| self.store.index_keys(*chunk));
+        let mut all = each.next().unwrap_or_default();
+        for key in each.flatten() {
+            if !all.contains(&key) {
+                all.push(key);
+            }
+        }
+        all
     }
 
     fn reads_bucket(&self, chunk: ReplicaId) -> bool {
-        self.0.reads_bucket(chunk)
+        self.store.reads_bucket(chunk)
     }
 
     fn stored_rows(&self, chunk: ReplicaId) -> usize {
-        self.0.stored_rows(chunk)
+        self.store.stored_rows(chunk)
     }
 
     fn rules_out(
@@ -137,11 +153,11 @@ impl ChunkStore for Chunks {
         txn: Option<TxnId>,
         tally: &ScanTally,
     ) -> bool {
-        self.0.rules_out(chunk, predicates, snapshot, txn, tally)
+        self.store.rules_out(chunk, predicates, snapshot, txn, tally)
     }
 
     fn moves_rows(&self) -> bool {
-        self.0.moves_rows()
+        self.store.moves_rows()
     }
 
     fn time_bounds(
@@ -151,6 +167,6 @@ impl ChunkStore for Chunks {
         snapshot: CommitSeq,
         txn: Option<TxnId>,
     ) -> Option<(i64, i64)> {
-        self.0.time_bounds(chunk, time, snapshot, txn)
+        self.store.time_bounds(chunk, time, snapshot, txn)
     }
 }

@@ -50,6 +50,10 @@ impl Indexes {
         Indexes { keys, recipes }
     }
 
+    pub fn has_recipes(&self) -> bool {
+        !self.recipes.is_empty()
+    }
+
     pub fn has_column(&self, column: ColumnId) -> bool {
         self.keys.iter().any(|key| key.parts.contains(&KeyPart::Column(column)))
     }

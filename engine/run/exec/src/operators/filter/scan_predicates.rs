@@ -58,6 +58,8 @@ pub(crate) fn scan_predicates(
     let (columns, mut ranges, mut tests) = (inputs.columns, Vec::new(), Vec::new());
     let parts = split_conjunction(condition);
     let is_alone = parts.iter().filter(|part| !is_bound(part)).count() == 1;
+    // The store looks up the planner's predicates by itself, and most short statements have no other conditions.
+    let searches = indexes.has_recipes() || parts.iter().any(|part| !is_trivial(part) || part.is::<IsNotNullExpr>());
     for part in parts.into_iter().filter(|part| !is_trivial(part)) {
         let mut read = collect_columns(part).into_iter();
         let (Some(column), None) = (read.next().and_then(|column| columns.get(column.index())), read.next()) else {
@@ -76,8 +78,10 @@ pub(crate) fn scan_predicates(
             Condition::new(part, &column.field, is_alone).map(|test| predicate(PredicateKind::Test(Arc::new(test)))),
         );
     }
-    let searched = indexes.predicate(condition, inputs, &[known, &ranges[..]].concat());
-    ranges.extend(searched);
+    if searches {
+        let searched = indexes.predicate(condition, inputs, &[known, &ranges[..]].concat());
+        ranges.extend(searched);
+    }
     ranges.append(&mut tests);
     ranges
 }
