@@ -51,7 +51,7 @@ const LENGTH_FACTOR_MAX: f64 = 4.0;
 /// With `has_small_windows`, a window has about so many segments.
 const SMALL_WINDOW_SEGMENTS: u64 = 3;
 /// A slice of a finished window has at least so many rows, because its last page is only partly filled.
-const SLICE_ROWS_MIN: usize = 3 * PAGE_ROWS;
+const SLICE_ROWS_MIN: usize = 2 * PAGE_ROWS;
 
 pub(super) struct Plan {
     pub(super) kind: Kind,
