@@ -98,10 +98,10 @@ async fn constants_parameters_and_joins_find_positions_by_their_index() {
         CREATE INDEX ON positions USING gist (place); CREATE INDEX ON positions USING gist ((ST_Point(x, y, 4326)::geography));
         INSERT INTO positions SELECT n, x, y, ST_Point(x, y, 4326) FROM (
             SELECT n, (359.8 + n % 40 * 0.01) % 360 - 180 AS x, n / 40 * 0.01 AS y FROM generate_series(0, 1999) n) grid;
-        SELECT compress_chunk(c) FROM show_chunks('positions') c;
         CREATE TABLE depots (center geography); INSERT INTO depots VALUES ('POINT(180 0.1)'), ('POINT(179.9 0.3)'), (NULL);
         PREPARE near(float8, float8) AS SELECT count(*) FROM positions WHERE ST_DWithin(place::geography, ST_Point($1, $2)::geography, 1200)";
     session.run(tables).await;
+    session.run("SELECT compress_chunk(c) FROM show_chunks('positions') c").await;
     for (sql, expected) in [
         ("SELECT count(*) FROM positions WHERE place && ST_MakeEnvelope(179.895, 0.095, 179.925, 0.115, 4326)", 6),
         ("SELECT count(*) FROM positions WHERE ST_DWithin(ST_Point(x, y, 4326)::geography, 'POINT(180 0.1)', 1200)", 5),

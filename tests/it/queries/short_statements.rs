@@ -396,10 +396,12 @@ async fn a_further_segment_with_a_few_rows_keeps_its_budget_of_allocations() {
         ALTER TABLE telemetry SET (timescaledb.compress, timescaledb.compress_segmentby = 'device, key');
         INSERT INTO telemetry SELECT 'device ' || n % 50, n % 5, n * 10, CASE n % 5 WHEN 0 THEN n % 3 = 0 END,
             CASE n % 5 WHEN 1 THEN 's' || n % 7 END, CASE n % 5 WHEN 2 THEN n END, CASE n % 5 WHEN 3 THEN sqrt(n) END,
-            CASE n % 5 WHEN 4 THEN md5(n::text) END FROM generate_series(0, 9999) n;
-        SELECT compress_chunk(chunk) FROM show_chunks('telemetry') chunk";
+            CASE n % 5 WHEN 4 THEN md5(n::text) END FROM generate_series(0, 9999) n";
     session.run(table).await;
-    for (order, budget) in [("", 226), ("ORDER BY time DESC LIMIT 500", 400)] {
+    session.run("SELECT compress_chunk(chunk) FROM show_chunks('telemetry') chunk").await;
+    // Otherwise the query of fewer chunks might run without operators.
+    session.run("SET seriatim.disable_shortcuts = 'small_queries, pipelines'").await;
+    for (order, budget) in [("", 255), ("ORDER BY time DESC LIMIT 500", 310)] {
         let sql = format!("SELECT * FROM telemetry WHERE device = 'device 7' AND key = 2 AND time < $1 {order}");
         let (statement, mut least) = (session.client.prepare(&sql).await.unwrap(), [u64::MAX; 2]);
         for round in 0..4 * FIRST_RUNS as usize {
