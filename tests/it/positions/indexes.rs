@@ -41,7 +41,7 @@ const CONDITIONS: [&str; 15] = [
     "ST_DistanceSphere(spot, {p}::geometry) <= 20000",
 ];
 const CASES_COUNT: usize = 80;
-const ROWS_READ: &str = "SELECT coalesce(sum(rows_read), 0) FROM seriatim_information.consumers";
+const ROWS_READ: &str = "SELECT coalesce(sum(rows_read), 0)::bigint FROM seriatim_information.consumers";
 
 async fn skips_rows(session: &Session, sql: &str) -> bool {
     session.lines(&format!("EXPLAIN ANALYZE {sql}")).await.concat().contains("by indexes")
@@ -114,7 +114,7 @@ async fn constants_parameters_and_joins_find_positions_by_their_index() {
         for _ in 0..4 {
             until_true(sql, async || {
                 let before = session.number(ROWS_READ).await;
-                assert_eq!(session.number(sql).await, expected, "{sql}");
+                assert_eq!(session.value(sql).await, expected.to_string(), "{sql}");
                 session.number(ROWS_READ).await - before < 200
             })
             .await;
