@@ -49,6 +49,11 @@ impl SqlError {
     pub(super) fn code_of(error: &anyhow::Error) -> Option<SqlState> {
         error.downcast_ref::<SqlError>().map(|error| error.0.code)
     }
+
+    /// Whether the error's SQLSTATE begins with one of these classes.
+    pub(super) fn is_among(error: &anyhow::Error, classes: &[&str]) -> bool {
+        SqlError::code_of(error).is_some_and(|code| classes.iter().any(|class| code.to_string().starts_with(class)))
+    }
 }
 
 impl fmt::Display for SqlError {

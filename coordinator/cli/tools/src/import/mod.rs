@@ -83,15 +83,19 @@ pub struct Import {
     #[arg(long, value_name = "FILE")]
     source_ca_file: Option<PathBuf>,
 
+    /// Where --follow reaches a data node of a multi-node source [default: as its access node does, with the same login]
+    #[arg(long, value_name = "NAME=URL")]
+    source_data_node: Vec<String>,
+
     /// Copies a source database while its writers go on, and then keeps applying their changes
     #[arg(long)]
     follow: bool,
 
-    /// Completes an import that follows, once the source's writers have stopped, and drops its replication slot
+    /// Completes an import that follows, once the source's writers have stopped, and drops its replication slots
     #[arg(long, conflicts_with_all = ["follow", "dry_run"])]
     finish: bool,
 
-    /// Gives up an import that follows, and drops its replication slot
+    /// Gives up an import that follows, and drops its replication slots
     #[arg(long, conflicts_with_all = ["follow", "finish", "dry_run"])]
     abandon: bool,
 

@@ -1,19 +1,20 @@
 //! The contents of continuous aggregates. Their `history` says which buckets are copied as the source stores them, with
 //! `import_buckets`, and which are computed from the copied rows.
 //!
-//! An aggregate is filled after its hypertable has all its rows and before it gets its policies. So no row is written to a period
-//! that is history, and the deletions with which a slice is copied again make none.
+//! An aggregate is filled after its hypertable has all its rows and before it gets its policies. So the deletions with which a slice is
+//! copied again make no history. A follower fills it earlier, and then fills again each window in which anything has changed.
 
 use super::super::connection::server_error;
 use super::contents::ROUNDS_MAX;
 use super::digest::Digest;
-use super::history::{Arrival, History, Run};
+use super::history::{self, Arrival, History, Run, Window};
 use super::rows::pass_on;
 use super::sandbox::Sandbox;
 use super::source::SourceDatabase;
 use super::steps::Step;
 use super::target::Target;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
+use proto::{TimeRange, TimeRanges};
 use syntax::literal;
 use tokio_postgres::Row;
 
@@ -38,15 +39,11 @@ pub struct Aggregate {
     history: History,
 }
 
-/// Those that no earlier run has filled, each after the one that it reads. `skipped` names the tables whose rows are not copied.
+/// All of them, each after the one that it reads, and without their histories. `skipped` names the tables whose rows are not copied.
 ///
 /// # Errors
 /// The source's.
-pub async fn read(
-    source: &SourceDatabase,
-    target: Option<&Target>,
-    skipped: &[String],
-) -> anyhow::Result<Vec<Aggregate>> {
+pub async fn list(source: &SourceDatabase, skipped: &[String]) -> anyhow::Result<Vec<Aggregate>> {
     let rows = if source.has_timescaledb { source.ask(include_str!("aggregates.sql")).await? } else { Vec::new() };
     let mut all = Vec::new();
     for facts in rows {
@@ -55,6 +52,19 @@ pub async fn read(
         let lacks_rows = skipped.contains(&facts.get::<_, String>("hypertable"));
         all.push(Aggregate { name, source: source_name, facts, lacks_rows, history: History::default() });
     }
+    Ok(all)
+}
+
+/// Those that no earlier run has filled, with their histories.
+///
+/// # Errors
+/// The source's.
+pub async fn read(
+    source: &SourceDatabase,
+    target: Option<&Target>,
+    skipped: &[String],
+) -> anyhow::Result<Vec<Aggregate>> {
+    let mut all = list(source, skipped).await?;
     let is_due = |aggregate: &Aggregate| !target.is_some_and(|target| aggregate.is_filled(target));
     // An aggregate changes with those below it, also if they have been filled before.
     let mut needed = Vec::<String>::new();
@@ -68,9 +78,9 @@ pub async fn read(
         let aggregate = &all[at];
         if needed.contains(&aggregate.name) {
             let lower = all.iter().find(|it| it.name == aggregate.source).map_or(&unchanged, |it| &it.history);
-            let history = History::read(source, &aggregate.facts, lower).await;
-            let history =
-                history.with_context(|| format!("cannot read the source's {}", super::printable(&aggregate.name)))?;
+            let mut history = History::default();
+            let read = history.read(source, &aggregate.facts, lower, &Window::ALL).await;
+            read.with_context(|| format!("cannot read the source's {}", super::printable(&aggregate.name)))?;
             all[at].history = history;
         }
     }
@@ -78,7 +88,66 @@ pub async fn read(
     Ok(all)
 }
 
+/// The note that some of an aggregate's buckets may have been imported.
+pub fn first_history_of(name: &str) -> String {
+    format!("first history of {name}")
+}
+
 impl Aggregate {
+    /// Whether its rows depend on nothing but its input and built-in functions, and can all be copied.
+    pub fn is_plain(&self) -> bool {
+        self.facts.get::<_, Option<&str>>("query").is_some()
+            && self.facts.get::<_, Option<bool>>("is_plain") == Some(true)
+    }
+
+    /// A text that changes with its query, its options and the windows of its policies.
+    pub fn definition(&self) -> &str {
+        self.fact("definition")
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Digests of what the source has stored, each with its period and whether it is that of a chunk's storage.
+    pub async fn marks(
+        &self,
+        source: &SourceDatabase,
+        reads_rows: bool,
+    ) -> anyhow::Result<Vec<(TimeRange, bool, u64)>> {
+        history::marks(source, &self.facts, reads_rows).await
+    }
+
+    pub async fn windows(&self, source: &SourceDatabase, times: &TimeRanges) -> anyhow::Result<Vec<Window>> {
+        Window::around(source, &self.facts, times).await
+    }
+
+    /// Replaces all that a plain aggregate of the importer has in a window, and returns how many rows it has copied for that.
+    pub async fn refill(
+        &mut self,
+        source: &SourceDatabase,
+        target: &Target,
+        lower: &History,
+        window: &Window,
+    ) -> anyhow::Result<u64> {
+        let (known_count, mut count) = (self.history.runs.len(), 0);
+        self.history.read(source, &self.facts, lower, window).await?;
+        // A forced refresh without a start would keep the imported buckets.
+        target.run_each((window.range == TimeRange::ALL).then(|| format!("TRUNCATE {}", self.name))).await?;
+        self.refresh(target, vec![window.bounds(&self.facts)], true).await?;
+        for run in self.history.runs[known_count..].iter().filter(|run| run.arrival != Arrival::Computed) {
+            // The refresh has stored the absent buckets too, so they are copied as the empty ones that they are.
+            let arrival = if run.arrival == Arrival::Absent { Arrival::Outdated } else { run.arrival };
+            let piece = Run { arrival, ..run.clone() };
+            self.copy(source, target, &piece, true).await?;
+            let [theirs, ours] = self.digests(source, target, &piece, "CURRENT_USER").await?;
+            source.recover().await?;
+            ensure!(theirs == ours, "its buckets from {} to {} differ from the source's", piece.first, piece.last);
+            count += ours.rows_count;
+        }
+        Ok(count)
+    }
+
     /// What will happen to its buckets, other than being computed with the same result.
     pub fn remarks(&self) -> Vec<String> {
         let (mut remarks, copied) = (Vec::new(), self.copied());
@@ -142,11 +211,14 @@ impl Aggregate {
                 self.copy(source, target, piece, round > 0).await?;
             }
             if round == 0 {
-                self.refresh(target).await?;
+                // A window over copied buckets would compute some of those again too.
+                let windows =
+                    self.obstacle().map_or_else(|| self.history.windows(), |_| vec![Window::ALL.bounds(&self.facts)]);
+                self.refresh(target, windows, false).await?;
             }
             source.renew().await?;
             for piece in std::mem::take(&mut pieces) {
-                match self.digests(source, target, piece).await? {
+                match self.digests(source, target, piece, self.fact("owner")).await? {
                     [theirs, ours] if theirs == ours => count += ours.rows_count,
                     _ => pieces.push(piece),
                 }
@@ -158,17 +230,13 @@ impl Aggregate {
         bail!("its buckets from {} to {} differ from the source's after each copy", pieces[0].first, pieces[0].last)
     }
 
-    /// Computes the buckets that are not copied. A window over copied ones would compute some of those again too.
-    async fn refresh(&self, target: &Target) -> anyhow::Result<()> {
-        let windows = match self.obstacle() {
-            Some(_) => vec![["NULL".to_owned(), "NULL".to_owned()]],
-            None => self.history.windows(),
-        };
+    async fn refresh(&self, target: &Target, windows: Vec<[String; 2]>, is_forced: bool) -> anyhow::Result<()> {
+        let (view, force) = (literal(&self.name), if is_forced { ", force => true" } else { "" });
         let zone = self.facts.get::<_, Option<&str>>("zone");
         target.run_each(zone.map(|zone| format!("SET TimeZone = {}", literal(zone)))).await?;
         let mut outcome = Ok(());
         for [start, end] in windows {
-            let call = format!("CALL pg_catalog.refresh_continuous_aggregate({}, {start}, {end})", literal(&self.name));
+            let call = format!("CALL pg_catalog.refresh_continuous_aggregate({view}, {start}, {end}{force})");
             outcome = target.client.batch_execute(&call).await;
             if outcome.is_err() {
                 break;
@@ -179,8 +247,14 @@ impl Aggregate {
     }
 
     /// The source's and the target's. The owner reads the aggregate here, because its query and its tables' policies may call functions.
-    async fn digests(&self, source: &SourceDatabase, target: &Target, piece: &Run) -> anyhow::Result<[Digest; 2]> {
-        let sandbox = Sandbox::new(Some(self.fact("owner")));
+    async fn digests(
+        &self,
+        source: &SourceDatabase,
+        target: &Target,
+        piece: &Run,
+        owner: &str,
+    ) -> anyhow::Result<[Digest; 2]> {
+        let sandbox = Sandbox::new(Some(owner));
         let (result, statements) = sandbox.result_of(&self.query(&self.name, piece));
         target.run_each([vec!["BEGIN".to_owned()], sandbox.open(), statements.into()].concat()).await?;
         let (theirs, ours) = (self.query(self.fact("stored"), piece), format!("SELECT * FROM {result}"));
@@ -195,7 +269,7 @@ impl Aggregate {
         piece: &Run,
         is_repeated: bool,
     ) -> anyhow::Result<()> {
-        let begun = format!("first history of {}", self.name);
+        let begun = first_history_of(&self.name);
         let replaces = is_repeated || target.is_done(&begun) || target.is_done(&self.done(true));
         let [create, import, remove] = self.statements(piece, replaces);
         target.run_each(["BEGIN".to_owned(), create]).await?;
@@ -229,7 +303,7 @@ impl Aggregate {
     }
 
     /// The note that it has been filled.
-    fn done(&self, lacks_rows: bool) -> String {
+    pub fn done(&self, lacks_rows: bool) -> String {
         format!("refresh {}of {}", if lacks_rows { "without rows " } else { "" }, self.name)
     }
 }

@@ -29,10 +29,21 @@ SELECT c.name, format('%I.%I', raw.schema_name, raw.table_name) AS input, root.n
         FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace JOIN pg_roles r ON r.oid = proowner
         WHERE (nspname, proname, pronargs) = (root.integer_now_func_schema, root.integer_now_func, 0) AND (rolsuper OR rolname = current_user))
     END AS now, format('SELECT pg_catalog.max(%I)::bigint FROM %s', root.column_name, root.name) AS newest,
-    -- The rest is for `history.sql`.
+    -- A plain one can be built before the source's roles and functions. It is built again when anything in its definition changes.
+    NOT (has_join OR calls.is_mutable OR calls.has_routine OR obstacle IS NOT NULL OR shown.states IS NOT NULL
+        OR (SELECT relrowsecurity FROM pg_class WHERE oid = root.name::regclass)
+        OR pg_get_viewdef(direct::regclass) ~ 'time_bucket_ng') AS is_plain,
+    (SELECT ROW(own.id, shown.columns, view_definition, materialized_only, compression_enabled, time.interval_length,
+            (SELECT reset_val FROM pg_settings WHERE name = 'TimeZone'), ARRAY(
+                SELECT config FROM timescaledb_information.jobs
+                WHERE proc_name = 'policy_refresh_continuous_aggregate' AND config ->> 'mat_hypertable_id' = own.id::text ORDER BY job_id))::text
+        FROM timescaledb_information.continuous_aggregates WHERE (view_schema, view_name) = (user_view_schema, user_view_name)) AS definition,
+    bucket.column_name::text AS bucket_name, time.column_name::text AS input_name, bucket.column_type::text AS time_type,
+    -- The rest is for `history.sql`, `marks.sql` and `window.sql`.
     own.id::text AS own_id, raw.id::text AS input_id, a.materialized_only::text AS is_materialized_only,
-    (coalesce(to_jsonb(raw) ->> 'replication_factor', '0')::integer > 0)::text AS is_distributed,
-    (has_join OR calls.is_mutable OR (a.materialized_only AND calls.has_routine))::text AS stores_results,
+    is_distributed::text, stores_results::text, coalesce(time.interval_length, 86400000000)::text AS period,
+    -- Any bucket of a multi-node source may be in its logs, so the rounding of floats must not count as a change there.
+    CASE WHEN is_distributed AND NOT stores_results THEN coalesce(shown.unrounded, '') ELSE shown.columns END AS compared,
     coalesce(shown.repeatable, '') AS repeatable, coalesce(shown.magnitude, '0') AS magnitude,
     CASE WHEN calls.has_routine OR calls.has_float4 THEN '1e-4' ELSE '1e-9' END AS tolerance,
     start, finish,
@@ -40,7 +51,9 @@ SELECT c.name, format('%I.%I', raw.schema_name, raw.table_name) AS input, root.n
         OVER (PARTITION BY raw.id) AS sibling_buckets,
     format(in_units, CASE WHEN is_integer THEN '(TABLE now) - span::numeric' ELSE 'now() - span::interval' END) AS time_before,
     format('SELECT DISTINCT %s%I%s FROM %I.%I', bucket_call[1], time.column_name, bucket_call[2], raw.schema_name, raw.table_name) AS input_buckets,
-    format('SELECT DISTINCT %s%I%s FROM %s', bucket_call[1], root.column_name, bucket_call[2], root.name) AS hypertable_buckets,
+    -- The bucket of a time that is called `moment`, and is in the units of the invalidation logs.
+    concat(bucket_call[1], CASE WHEN is_integer THEN 'moment' WHEN bucket.column_type = 'timestamptz'::regtype THEN from_units
+        ELSE format('timezone(''UTC'', %s)', from_units) END, '::', bucket.column_type, bucket_call[2]) AS bucket_at_moment,
     -- Some releases move an entry here while a refresh works on it.
     coalesce(to_regclass('_timescaledb_catalog.continuous_aggs_materialization_ranges')::text,
         '_timescaledb_catalog.continuous_aggs_materialization_invalidation_log') AS pending
@@ -59,6 +72,7 @@ FROM _timescaledb_catalog.continuous_agg a JOIN relations c ON (nspname, relname
         ORDER BY depth DESC, d.id LIMIT 1) AS root,
     LATERAL (SELECT bucket.column_type = ANY ('{int2, int4, int8}'::regtype[])) AS kind (is_integer),
     concat(CASE WHEN is_integer THEN '(%s)::numeric' ELSE '(extract(epoch FROM %s) * 1e6)::numeric' END) AS in_units,
+    concat('(timestamptz ''epoch'' + moment::float8 * interval ''1 microsecond'')') AS from_units,
     LATERAL (
         SELECT coalesce(f ->> 'bucket_width', (to_jsonb(a) ->> 'bucket_width') || CASE WHEN is_integer THEN '' ELSE ' microseconds' END),
             nullif(coalesce(f ->> 'bucket_timezone', f ->> 'timezone'), ''), nullif(coalesce(f ->> 'bucket_origin', f ->> 'origin'), ''),
@@ -95,8 +109,8 @@ FROM _timescaledb_catalog.continuous_agg a JOIN relations c ON (nspname, relname
         SELECT string_agg(name, ', ' ORDER BY attnum) FILTER (WHERE NOT is_state) AS columns,
             string_agg(name, ', ' ORDER BY attnum) FILTER (WHERE is_state) AS states, bool_or(attname = bucket.column_name) AS has_bucket,
             string_agg(name, ', ' ORDER BY attnum) FILTER (WHERE NOT is_state AND is_repeatable IS NOT FALSE) AS repeatable,
-            string_agg(format('coalesce(abs(%s::float8), 0)', name), ' + ') FILTER (WHERE NOT is_repeatable AND is_built_in
-                AND atttypid = ANY ('{int4, int8, float4, float8, numeric}'::regtype[]) AND (calls.has_routine OR expression !~ 'FUNCEXPR ')) AS magnitude
+            string_agg(name, ', ' ORDER BY attnum) FILTER (WHERE NOT is_state AND is_rounded IS NOT TRUE) AS unrounded,
+            string_agg(format('coalesce(abs(%s::float8), 0)', name), ' + ') FILTER (WHERE is_rounded) AS magnitude
         FROM pg_attribute, quote_ident(attname) AS name,
             LATERAL (SELECT EXISTS (SELECT FROM pg_depend JOIN pg_extension e ON e.oid = refobjid
                 WHERE classid = 'pg_type'::regclass AND objid = atttypid AND extname = 'timescaledb_toolkit')) AS toolkit (is_state),
@@ -107,8 +121,12 @@ FROM _timescaledb_catalog.continuous_agg a JOIN relations c ON (nspname, relname
                     AND (proname ~ '^(count|min|max|every|bool_|bit_|percentile_)'
                         OR proname IN ('sum', 'avg') AND prorettype <> ALL ('{float4, float8}'::regtype[])))
                 FROM regexp_matches(expression, ':aggfnoid (\d+)', 'g') AS call JOIN pg_proc p ON p.oid = call[1]::oid
-            ) AS aggregates (is_built_in, is_repeatable)
+            ) AS aggregates (is_built_in, is_repeatable),
+            LATERAL (SELECT NOT is_repeatable AND is_built_in AND atttypid = ANY ('{int4, int8, float4, float8, numeric}'::regtype[])
+                AND (calls.has_routine OR expression !~ 'FUNCEXPR ')) AS floats (is_rounded)
         WHERE attrelid = c.oid AND attnum > 0) AS shown,
+    LATERAL (SELECT coalesce(to_jsonb(raw) ->> 'replication_factor', '0')::integer > 0,
+        has_join OR calls.is_mutable OR (a.materialized_only AND calls.has_routine)) AS traits (is_distributed, stores_results),
     LATERAL (SELECT CASE WHEN NOT shown.has_bucket THEN 'it does not show its bucket'
         WHEN tree ~ ':hasWindowFuncs true' THEN 'it has window functions' END) AS limits (obstacle),
     -- Aggregates from before TimescaleDB 2.7 store states, which only their view can read.

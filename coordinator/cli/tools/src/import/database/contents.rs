@@ -3,7 +3,7 @@
 //! One snapshot proves nothing: compression, `TRUNCATE` and rewrites hide rows from snapshots that are older than they are.
 
 use super::super::connection::{Connection, texts};
-use super::digest::Digest;
+use super::digest::{Digest, Parts};
 use super::omissions::{Omissions, Verdict};
 use super::rows::{self, Table};
 use super::source::SourceDatabase;
@@ -41,13 +41,24 @@ impl<'a> Comparison<'a> {
 
     /// The source's digest and ours, of the rows that meet a condition.
     pub async fn digests(&self, condition: &str) -> anyhow::Result<[Digest; 2]> {
-        self.read(&self.table.columns.join(", "), &self.ours.join(", "), condition).await
+        Ok(self.digests_of_parts(condition, &Parts::default()).await?.map(|digests| digests[0]))
     }
 
-    async fn read(&self, theirs: &str, ours: &str, condition: &str) -> anyhow::Result<[Digest; 2]> {
+    /// As `digests`, for each part of those rows.
+    pub async fn digests_of_parts(&self, condition: &str, parts: &Parts<'_>) -> anyhow::Result<[Vec<Digest>; 2]> {
+        self.read(&self.table.columns.join(", "), &self.ours.join(", "), condition, parts).await
+    }
+
+    async fn read(
+        &self,
+        theirs: &str,
+        ours: &str,
+        condition: &str,
+        parts: &Parts<'_>,
+    ) -> anyhow::Result<[Vec<Digest>; 2]> {
         let ours = format!("SELECT {ours} FROM {} WHERE {condition}", self.table.name);
         let theirs = self.table.at_source(theirs, condition);
-        let digests = Digest::of_both(&self.source.client, &theirs, &self.target.client, &ours).await?;
+        let digests = parts.of_both(&self.source.client, &theirs, &self.target.client, &ours).await?;
         self.source.recover().await?;
         Ok(digests)
     }
@@ -56,7 +67,7 @@ impl<'a> Comparison<'a> {
     pub async fn explain(&self, condition: &str) -> anyhow::Result<String> {
         let mut differing = Vec::<&str>::new();
         for (name, ours) in self.table.columns.iter().zip(&self.ours) {
-            let [theirs, ours] = self.read(name, ours, condition).await?;
+            let [theirs, ours] = self.read(name, ours, condition, &Parts::default()).await?;
             differing.extend((theirs != ours).then_some(name.as_str()));
         }
         Ok(format!(

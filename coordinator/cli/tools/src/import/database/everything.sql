@@ -11,5 +11,7 @@ WHERE relkind = 'r' AND has_table_privilege(c.oid, 'SELECT') AND has_schema_priv
         'pg_sequence', 'pg_shdescription', 'pg_subscription', 'pg_subscription_rel', 'pg_tablespace', 'pg_ts_config_map',
         -- The server keeps these for itself.
         'pg_depend', 'pg_init_privs', 'pg_replication_origin', 'pg_shdepend', 'pg_statistic', 'pg_statistic_ext_data')
-    WHEN '_timescaledb_catalog' THEN relname !~ '^(bgw_job|chunk(_constraint|_index)?$|compression_|continuous_agg|dimension|hypertable|metadata|telemetry)'
+        -- A multi-node source labels its own database.
+        AND (relname <> 'pg_shseclabel' OR EXISTS (SELECT FROM pg_shseclabel WHERE provider <> 'timescaledb'))
+    WHEN '_timescaledb_catalog' THEN relname !~ '^(bgw_job|chunk(_constraint|_copy_operation|_data_node|_index)?$|compression_|continuous_agg|dimension|hypertable|metadata|remote_txn|telemetry)'
 END

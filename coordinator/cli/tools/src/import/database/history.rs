@@ -4,9 +4,13 @@
 //! There is one exception. A policy of the source erases the buckets of dropped chunks in its window, and here they stay.
 
 use super::super::connection::server_error;
+use super::range_column::RangeColumn;
 use super::source::SourceDatabase;
+use anyhow::Context;
+use proto::{TimeRange, TimeRanges};
 use syntax::literal;
 use tokio_postgres::Row;
+use tokio_postgres::types::ToSql;
 
 /// About so many rows are imported in one transaction.
 const PIECE_ROWS: &str = "1000000";
@@ -30,7 +34,7 @@ pub enum Arrival {
 }
 
 impl Arrival {
-    /// `None` for the row that sums up the changes.
+    /// `None` for a row that is no run.
     fn named(verdict: &str) -> Option<Arrival> {
         match verdict {
             "computed" => Some(Arrival::Computed),
@@ -56,6 +60,7 @@ impl Arrival {
 }
 
 /// Consecutive buckets that arrive in the same way.
+#[derive(Clone)]
 pub struct Run {
     pub arrival: Arrival,
     /// The starts of its first and its last bucket.
@@ -67,32 +72,87 @@ pub struct Run {
     pub is_current: bool,
 }
 
+/// Whole buckets that are decided together.
+pub struct Window {
+    pub range: TimeRange,
+    /// The same with the bucket before them, on which the decision about the first depends.
+    read: TimeRange,
+}
+
+impl Window {
+    pub const ALL: Window = Window { range: TimeRange::ALL, read: TimeRange::ALL };
+
+    /// The windows that have these times, in their order. `facts` is a row of `aggregates.sql`.
+    pub async fn around(source: &SourceDatabase, facts: &Row, times: &TimeRanges) -> anyhow::Result<Vec<Window>> {
+        if times.contains(i64::MIN) || times.contains(i64::MAX) {
+            return Ok(vec![Window::ALL]);
+        }
+        let (text, mut windows) = (filled(include_str!("window.sql"), facts, &[]), Vec::<Window>::new());
+        for times in times.iter() {
+            let rows = ask(source, facts, &text, &[&times.start(), &(times.end() - 1)]).await?;
+            let row = rows.first().context("the source has found no buckets")?;
+            let (mut margin, mut start, end): (i64, i64, i64) = (row.try_get(0)?, row.try_get(1)?, row.try_get(2)?);
+            if let Some(last) = windows.pop_if(|last| last.range.end() >= start) {
+                (margin, start) = (last.read.start(), last.range.start());
+            }
+            let ranges = TimeRange::new(start, end).zip(TimeRange::new(margin, end));
+            let (range, read) = ranges.context("the source's buckets are empty")?;
+            windows.push(Window { range, read });
+        }
+        Ok(windows)
+    }
+
+    /// The start and the end of a refresh, in SQL.
+    pub fn bounds(&self, facts: &Row) -> [String; 2] {
+        [self.range.start(), self.range.end()].map(|bound| match self.column(facts, "bucket_name") {
+            Some(column) => literal(&column.text(bound)),
+            None => "NULL".to_owned(),
+        })
+    }
+
+    fn condition(&self, facts: &Row, name: &str) -> String {
+        self.column(facts, name).map_or("true".to_owned(), |column| column.condition(self.read))
+    }
+
+    fn column(&self, facts: &Row, name: &str) -> Option<RangeColumn> {
+        RangeColumn::new(facts.get(name), facts.get("time_type"), false).filter(|_| self.range != TimeRange::ALL)
+    }
+}
+
 #[derive(Default)]
 pub struct History {
     /// In the order of time.
     pub runs: Vec<Run>,
-    /// Spans the stored buckets that a refresh here may change.
-    pub changed: Option<Run>,
+    /// They span the stored buckets that a refresh here may change.
+    pub changed: Vec<Run>,
     /// The bounds of all buckets that will show something else than the source has stored, for the aggregates that read this one.
     changed_starts: Vec<i64>,
     changed_ends: Vec<i64>,
+    /// The buckets that a policy will store when its window gets there.
+    awaited: TimeRanges,
 }
 
 impl History {
-    /// `facts` is a row of `aggregates.sql`. The source runs the aggregate's query for this. If that fails, any bucket that it might
-    /// change is taken to differ.
+    /// Adds the buckets of a window, which comes after those that it has. `facts` is a row of `aggregates.sql`. The source runs the
+    /// aggregate's query for this. If that fails, any bucket that it might change is taken to differ.
     ///
     /// # Errors
     /// The source's.
-    pub async fn read(source: &SourceDatabase, facts: &Row, lower: &History) -> anyhow::Result<History> {
+    pub async fn read(
+        &mut self,
+        source: &SourceDatabase,
+        facts: &Row,
+        lower: &History,
+        window: &Window,
+    ) -> anyhow::Result<()> {
         let (now, query) = (now(source, facts).await?, facts.get::<_, Option<&str>>("query"));
-        let mut rows = decide(source, facts, query, now, lower).await;
+        let mut rows = decide(source, facts, query, now, lower, window).await;
         if rows.is_err() && query.is_some() {
-            rows = decide(source, facts, None, now, lower).await;
+            rows = decide(source, facts, None, now, lower, window).await;
         }
-        let mut history = History::default();
         for row in rows? {
-            let arrival = Arrival::named(row.get("verdict"));
+            let (verdict, bounds) = (row.get::<_, &str>("verdict"), |name: &str| row.get::<_, Vec<i64>>(name));
+            let arrival = Arrival::named(verdict);
             let run = Run {
                 arrival: arrival.unwrap_or(Arrival::Computed),
                 first: row.get("first"),
@@ -101,13 +161,22 @@ impl History {
                 is_current: row.get("is_current"),
             };
             if arrival.is_some() {
-                history.runs.push(run);
+                self.runs.push(run);
+            } else if verdict == "awaited" {
+                self.awaited = self.awaited.union(&ranges(&bounds("starts"), &bounds("ends")));
             } else {
-                history.changed = (run.rows_count > 0).then_some(run);
-                (history.changed_starts, history.changed_ends) = (row.get("starts"), row.get("ends"));
+                self.changed.extend((run.rows_count > 0).then_some(run));
+                self.changed_starts.extend(bounds("starts"));
+                self.changed_ends.extend(bounds("ends"));
             }
         }
-        Ok(history)
+        Ok(())
+    }
+
+    /// The buckets that must be decided again later, even if nothing is written: time moves the windows of policies, and the
+    /// aggregates above need to know all that will change.
+    pub fn unsettled(&self) -> TimeRanges {
+        self.awaited.union(&ranges(&self.changed_starts, &self.changed_ends))
     }
 
     /// The starts and the ends of the refreshes that compute its buckets, in SQL.
@@ -130,28 +199,69 @@ async fn now(source: &SourceDatabase, facts: &Row) -> anyhow::Result<Option<i64>
     Ok(source.row(facts.get("newest"), &[]).await?.get(0))
 }
 
-/// Fills the template in one pass, because names may contain braces.
+/// The rows of `marks.sql`. Unless it `reads_rows`, they are only those of the chunks.
+pub async fn marks(
+    source: &SourceDatabase,
+    facts: &Row,
+    reads_rows: bool,
+) -> anyhow::Result<Vec<(TimeRange, bool, u64)>> {
+    let text = filled(include_str!("marks.sql"), facts, &[("reads_rows", if reads_rows { "true" } else { "false" })]);
+    let mark = |row: &Row| {
+        let range = TimeRange::new(row.get("start"), row.get("finish"))?;
+        Some((range, row.get("is_chunk"), row.get::<_, i64>("digest").cast_unsigned()))
+    };
+    Ok(ask(source, facts, &text, &[]).await?.iter().filter_map(mark).collect())
+}
+
 async fn decide(
     source: &SourceDatabase,
     facts: &Row,
     query: Option<&str>,
     now: Option<i64>,
     lower: &History,
+    window: &Window,
 ) -> anyhow::Result<Vec<Row>> {
-    let parts = include_str!("history.sql").split(['{', '}']).enumerate().map(|(at, part)| match part {
-        text if at % 2 == 0 => text,
-        "computed" => query.unwrap_or_else(|| facts.get("stored")),
-        "is_compared" => query.map_or("false", |_| "true"),
-        "piece_rows" => PIECE_ROWS,
-        "runs_max" => RUNS_MAX,
-        fact => facts.get::<_, Option<&str>>(fact).unwrap_or_default(),
-    });
-    let text = parts.collect::<String>();
+    let [reads_bucket, reads_input] = ["bucket_name", "input_name"].map(|name| window.condition(facts, name));
+    let more = [
+        ("computed", query.unwrap_or_else(|| facts.get("stored"))),
+        ("is_compared", query.map_or("false", |_| "true")),
+        ("piece_rows", PIECE_ROWS),
+        ("runs_max", RUNS_MAX),
+        ("reads_bucket", reads_bucket.as_str()),
+        ("reads_input", reads_input.as_str()),
+    ];
+    let (text, start, end) =
+        (filled(include_str!("history.sql"), facts, &more), window.range.start(), window.range.end());
+    ask(source, facts, &text, &[&now, &lower.changed_starts, &lower.changed_ends, &start, &end]).await
+}
+
+/// Fills a template in one pass, because names may contain braces.
+fn filled(template: &str, facts: &Row, more: &[(&str, &str)]) -> String {
+    let parts =
+        template.split(['{', '}']).enumerate().map(|(at, part)| match more.iter().find(|(name, _)| *name == part) {
+            _ if at % 2 == 0 => part,
+            Some((_, text)) => *text,
+            None => facts.get::<_, Option<&str>>(part).unwrap_or_default(),
+        });
+    parts.collect()
+}
+
+/// Runs a query in the time zone of the aggregate's refreshes.
+async fn ask(
+    source: &SourceDatabase,
+    facts: &Row,
+    text: &str,
+    parameters: &[&(dyn ToSql + Sync)],
+) -> anyhow::Result<Vec<Row>> {
     if let Some(zone) = facts.get::<_, Option<&str>>("zone") {
         source.row("SELECT pg_catalog.set_config('TimeZone', $1, true)", &[&zone]).await?;
     }
-    let rows = source.client.query(&text, &[&now, &lower.changed_starts, &lower.changed_ends]).await;
+    let rows = source.client.query(text, parameters).await;
     // This also restores the time zone.
     source.recover().await?;
     rows.map_err(|error| server_error(&error))
+}
+
+fn ranges(starts: &[i64], ends: &[i64]) -> TimeRanges {
+    starts.iter().zip(ends).filter_map(|(start, end)| TimeRange::new(*start, *end)).collect()
 }

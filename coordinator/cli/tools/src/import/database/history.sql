@@ -4,27 +4,27 @@
 -- as they are. The query runs only to find the buckets that need no copy, because computing them gives the same rows.
 --
 -- Times are in the units of the invalidation logs. $1 is the current time. $2 and $3 are the starts and the ends of the buckets that
--- will change in the aggregate below this one.
+-- will change in the aggregate below this one. Only the buckets from $4 to $5 are decided, and only they and the one before are read.
 WITH now AS (SELECT $1::bigint),
 stored AS MATERIALIZED (
-    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({columns})::text, 0)) AS digest,
+    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({compared})::text, 0)) AS digest,
         sum(hashtextextended(ROW({repeatable})::text, 0)) AS repeatable, sum({magnitude}) AS magnitude
-    FROM {stored} AS rows GROUP BY 1),
+    FROM {stored} AS rows WHERE {reads_bucket} GROUP BY 1),
+stored_span AS MATERIALIZED (SELECT min({bucket}) AS oldest, max({bucket}) AS newest FROM {stored} AS rows),
 computed AS MATERIALIZED (
-    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({columns})::text, 0)) AS digest,
+    SELECT {bucket} AS bucket, count(*) AS groups, sum(hashtextextended(ROW({compared})::text, 0)) AS digest,
         sum(hashtextextended(ROW({repeatable})::text, 0)) AS repeatable, sum({magnitude}) AS magnitude
-    FROM {computed} AS rows WHERE {is_compared} GROUP BY 1),
+    FROM {computed} AS rows WHERE {is_compared} AND {reads_bucket} GROUP BY 1),
 -- Without the query, the input tells which buckets have rows. The aggregate below may get its rows only with its own next refresh.
-occupied (bucket) AS ({input_buckets} WHERE NOT {is_compared}),
-expected (bucket) AS ({hypertable_buckets} WHERE cardinality($2::bigint[]) > 0),
+occupied (bucket) AS ({input_buckets} WHERE NOT {is_compared} AND {reads_input}),
+expected (bucket) AS (SELECT DISTINCT {bucket_at_moment} FROM unnest($2::bigint[]) AS moment),
 buckets AS MATERIALIZED (
     SELECT bucket, start::bigint, least(greatest({finish}, start + 1), 9e18)::bigint AS finish, coalesce(s.groups, 0) AS groups,
         c.groups IS NULL AND o.bucket IS NULL AS is_empty, coalesce(c.groups < s.groups, false) AS has_fewer,
-        s.digest IS DISTINCT FROM c.digest AS differs,
-        s.repeatable IS DISTINCT FROM c.repeatable OR (s.magnitude <> c.magnitude
-            AND abs(s.magnitude - c.magnitude) > {tolerance} * (1 + least(s.magnitude, c.magnitude))) IS TRUE AS differs_clearly
+        s.digest IS DISTINCT FROM c.digest OR differs_clearly AS differs, differs_clearly
     FROM stored s FULL JOIN computed c USING (bucket) FULL JOIN occupied o USING (bucket) FULL JOIN expected USING (bucket),
-        LATERAL (SELECT {start}) AS own (start)
+        LATERAL (SELECT {start}, s.repeatable IS DISTINCT FROM c.repeatable OR (s.magnitude <> c.magnitude
+            AND abs(s.magnitude - c.magnitude) > {tolerance} * (1 + least(s.magnitude, c.magnitude))) IS TRUE) AS own (start, differs_clearly)
     WHERE abs(start) < 9e18),
 -- All windows of its policies, and what lies between them. A paused policy counts, because jobs are often paused for the move.
 policies AS MATERIALIZED (
@@ -90,10 +90,10 @@ described AS (
     SELECT p.*, has_policy, is_invalid, finish > (TABLE now) AS is_open, has_policy AND start >= window_start AS is_owed,
         -- Without a policy, the next refresh is one by hand. It is anticipated only where it can change no price.
         CASE WHEN has_policy THEN start >= window_start AND finish <= window_end ELSE NOT {stores_results} END AS is_due,
-        NOT {is_materialized_only} AND (bucket <= (SELECT max(bucket) FROM stored)) IS NOT TRUE AS is_real_time,
+        NOT {is_materialized_only} AND (bucket <= (SELECT newest FROM stored_span)) IS NOT TRUE AS is_real_time,
         'lower' = ANY (kinds) OR CASE
             WHEN {is_compared} THEN CASE WHEN is_invalid OR {stores_results} THEN differs ELSE differs_clearly END
-            ELSE is_invalid OR {stores_results} OR (is_empty AND groups > 0) OR bucket < (SELECT min(bucket) FROM stored) END AS would_change,
+            ELSE is_invalid OR {stores_results} OR (is_empty AND groups > 0) OR bucket < (SELECT oldest FROM stored_span) END AS would_change,
         groups > 0 AND ('chunks' <> ALL (kinds) OR (is_invalid AND (
             EXISTS (SELECT FROM generate_series(first_slot, last_slot) AS slot WHERE slot IN (TABLE dropped_gaps))
             OR EXISTS (SELECT FROM returned WHERE low < finish AND high > start)))) AS is_dropped,
@@ -114,7 +114,7 @@ judged AS (
         WHEN groups = 0 AND ({is_materialized_only} OR {stores_results}) THEN 'absent'
         WHEN is_owed AND NOT {stores_results} THEN 'computed'
         ELSE 'outdated' END AS verdict
-    FROM described),
+    FROM described WHERE start >= $4::bigint AND start < $5::bigint),
 -- A run of buckets also takes in the empty ones between them, but not across the present, where new rows will arrive.
 numbered AS (
     SELECT *, count(*) FILTER (WHERE is_first) OVER w AS run, div(sum(groups) OVER w, {piece_rows}) AS piece
@@ -133,7 +133,8 @@ joined AS (
     FROM (SELECT bucket, groups, is_open, start, r.verdict, CASE WHEN r.verdict NOT IN ('computed', 'absent') THEN piece END AS piece,
             r.verdict IS DISTINCT FROM lag(r.verdict) OVER w OR is_open IS DISTINCT FROM lag(is_open) OVER w AS is_first
         FROM numbered JOIN runs r USING (run) WINDOW w AS (ORDER BY bucket)) AS marked)
--- The runs in their order. A last row sums up the buckets that will show something else than the source has stored.
+-- The runs in their order. One more row sums up the buckets that will show something else than the source has stored, and another
+-- those that a policy will store when its window gets there.
 SELECT verdict, min(bucket)::text AS first, max(bucket)::text AS last, sum(groups)::bigint AS rows_count,
     bool_or(is_open AND start <= (TABLE now)) IS TRUE AS is_current, NULL::bigint[] AS starts, NULL::bigint[] AS ends, min(start) AS position
 FROM joined GROUP BY number, piece, verdict
@@ -141,4 +142,6 @@ UNION ALL
 SELECT 'changes', coalesce((min(bucket) FILTER (WHERE groups > 0))::text, ''), coalesce((max(bucket) FILTER (WHERE groups > 0))::text, ''),
     sum(groups)::bigint, false, array_agg(start), array_agg(finish), NULL
 FROM judged WHERE would_change AND (verdict = 'computed' OR is_real_time) HAVING count(*) > 0
+UNION ALL
+SELECT 'awaited', '', '', 0, false, array_agg(start), array_agg(finish), NULL FROM judged WHERE verdict = 'absent' AND is_owed HAVING count(*) > 0
 ORDER BY position

@@ -16,6 +16,7 @@ mod expressions;
 mod follow;
 mod history;
 mod omissions;
+mod range_column;
 mod rows;
 mod sandbox;
 mod source;
@@ -68,7 +69,7 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
         bail!("--skip {unknown}: the source has no such table");
     }
     if args.follow {
-        follow::check(&source).await?;
+        follow::check(&source, args).await?;
     }
     if args.dry_run {
         return Box::pin(list(&source, args)).await;
@@ -80,7 +81,7 @@ pub async fn run(address: &str, args: &Import) -> anyhow::Result<()> {
     } else if args.finish {
         Box::pin(follow::finish(&source, target, args)).await
     } else if args.abandon {
-        follow::abandon(&source, target).await
+        Box::pin(follow::abandon(&source, target, args)).await
     } else if follow::is_under_way(&target).await? {
         bail!("this database follows that source; go on with --follow, --finish or --abandon")
     } else {

@@ -6,6 +6,7 @@ use crate::client_tls::{self, SslMode};
 use anyhow::{Context, anyhow, bail};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use syntax::literal;
 use tokio_postgres::config::{Host, SslMode as Asked};
 use tokio_postgres::types::ToSql;
@@ -36,6 +37,10 @@ const FACTS: &str = "SELECT pg_catalog.current_database()::text, pg_catalog.curr
 const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
     WHERE (nspname, relname) = (schema_name, table_name)";
 
+/// Of a data node, which may be down for good.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+
+const FORM: &str = "the source is written postgres://user:password@host:port/database";
 const LOST: &str = "the connection to the source is lost";
 
 pub struct SourceDatabase {
@@ -59,12 +64,11 @@ impl SourceDatabase {
     /// # Errors
     /// When it cannot be reached, or is too old. None tells the password.
     pub async fn open(address: &str, ca_file: Option<&Path>, target_database: &str) -> anyhow::Result<SourceDatabase> {
-        let form = || anyhow!("the source is written postgres://user:password@host:port/database");
         let (address, verifying) = without_verification(address);
         if address.contains("sslrootcert=") || (verifying.is_some() && ca_file.is_none()) {
             bail!("to check the source's certificate, name its CA with --source-ca-file");
         }
-        let mut config = address.parse::<Config>().map_err(|_| form())?;
+        let mut config = address.parse::<Config>().map_err(|_| anyhow!(FORM))?;
         if let (None, Ok(password)) = (config.get_password(), std::env::var("SERIATIM_SOURCE_PASSWORD")) {
             config.password(password);
         }
@@ -74,7 +78,27 @@ impl SourceDatabase {
             Asked::Prefer => SslMode::Prefer,
             _ => SslMode::Require,
         };
-        let host = match config.get_hosts().first().ok_or_else(form)? {
+        SourceDatabase::connect(config, mode, ca_file, target_database).await
+    }
+
+    /// Opens a database of another server, with the same role, password and encryption.
+    pub async fn with_same_login(&self, host: &str, port: u16, database: &str) -> anyhow::Result<SourceDatabase> {
+        let mut config = Config::new();
+        config.host(host).port(port).dbname(database).user(self.config.get_user().unwrap_or_default());
+        config.channel_binding(self.config.get_channel_binding()).connect_timeout(CONNECT_TIMEOUT);
+        if let Some(password) = self.config.get_password() {
+            config.password(password);
+        }
+        SourceDatabase::connect(config, self.mode, self.ca_file.as_deref(), &self.target_database).await
+    }
+
+    async fn connect(
+        mut config: Config,
+        mode: SslMode,
+        ca_file: Option<&Path>,
+        target_database: &str,
+    ) -> anyhow::Result<SourceDatabase> {
+        let host = match config.get_hosts().first().context(FORM)? {
             Host::Tcp(name) => name.clone(),
             Host::Unix(folder) => folder.display().to_string(),
         };
@@ -114,7 +138,7 @@ impl SourceDatabase {
             mode,
             ca_file: ca_file.map(Path::to_owned),
         };
-        source.begin(None).await?;
+        source.renew().await?;
         Ok(source)
     }
 
@@ -124,9 +148,8 @@ impl SourceDatabase {
             && (self.shows_cron_jobs || !flags.contains(&"pg_cron"))
     }
 
-    /// Opens a snapshot: the one that another session has exported, or a new one.
-    pub async fn begin(&self, export: Option<&str>) -> anyhow::Result<()> {
-        let take = export.map_or("SELECT 1".to_owned(), |name| format!("SET TRANSACTION SNAPSHOT {}", literal(name)));
+    /// Opens the snapshot that these statements take.
+    pub async fn begin_with(&self, take: &str) -> anyhow::Result<()> {
         self.has_snapshot.store(true, Ordering::Relaxed);
         let begin = format!("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; {take}; SAVEPOINT start");
         self.client.batch_execute(&begin).await.map_err(|error| server_error(&error))
@@ -135,7 +158,7 @@ impl SourceDatabase {
     /// Goes on at a new snapshot.
     pub async fn renew(&self) -> anyhow::Result<()> {
         self.end().await?;
-        self.begin(None).await
+        self.begin_with("SELECT 1").await
     }
 
     /// Closes the snapshot, if one is open.

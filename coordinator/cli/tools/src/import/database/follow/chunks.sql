@@ -6,7 +6,7 @@ hypertables AS (
     FROM _timescaledb_catalog.hypertable h JOIN named USING (schema_name, table_name)
         JOIN _timescaledb_catalog.dimension d ON hypertable_id = h.id
     ORDER BY h.id, d.id)
-SELECT oid, oid, NULL, false FROM hypertables
+SELECT oid, oid, NULL, NULL FROM hypertables
 UNION ALL
 SELECT h.oid, named.oid, (
     SELECT coalesce(string_agg(format('%I %s ', column_name, operator) || CASE
@@ -20,7 +20,7 @@ SELECT h.oid, named.oid, (
         END) || '::' || column_type END, ' AND ' ORDER BY rounding), 'true')
     FROM (VALUES ('>=', range_start, range_start_integer, 0), ('<', range_end, range_end_integer, 0.999))
         AS bounds (operator, moment, number, rounding)
-    WHERE partitioning_func IS NULL), part.id <> chunk.id
+    WHERE partitioning_func IS NULL), CASE WHEN part.id <> chunk.id THEN format('%I.%I', chunk.schema_name, chunk.table_name) END
 FROM hypertables h JOIN _timescaledb_catalog.chunk ON chunk.hypertable_id = h.id
     LEFT JOIN timescaledb_information.chunks ON (chunk_schema, chunk_name) = (chunk.schema_name, chunk.table_name)
     CROSS JOIN unnest(ARRAY[chunk.id, chunk.compressed_chunk_id]) AS ids (id)

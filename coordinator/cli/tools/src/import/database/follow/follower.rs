@@ -1,20 +1,26 @@
-//! Alternates between applying the stream and copying the slices that are stale.
+//! Alternates between applying the streams and rounds, which copy the stale slices and compare what has changed.
 
 use super::super::contents::Comparison;
+use super::super::digest::Digest;
+use super::super::range_column::extents;
 use super::super::source::SourceDatabase;
 use super::super::target::Target;
 use super::super::{printable, rows, writes};
 use super::applier::Applier;
+use super::buckets::{self, Round};
 use super::lag::Lag;
 use super::layout::{Layout, Slice};
 use super::ledger::{Entry, Ledger};
 use super::lock;
-use super::slot::{Slot, Snapshot};
+use super::proofs::{self, Prover};
+use super::slot::Slot;
+use super::snapshot::{self, Patience, Snapshot};
 use super::tables::{self, Types};
 use crate::import::connection::Connection;
 use crate::import::say;
-use anyhow::{Context, bail};
-use proto::{Clock, SystemClock};
+use anyhow::{Context, bail, ensure};
+use proto::{Clock, SystemClock, TimeRanges};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,78 +28,81 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const COPY_REST_FACTOR: u32 = 3;
 const LAYOUT_REST_FACTOR: u32 = 20;
 const REST_MAX: Duration = Duration::from_secs(60);
-
-/// Which slices of a table are copied again.
-#[derive(PartialEq)]
-enum Extent {
-    Differing,
-    All,
-}
+/// The same after a comparison. This rest has no upper limit, because some tables must be read whole each time.
+const PROOF_REST_FACTOR: u32 = 10;
+const PROOF_REST_MIN: Duration = Duration::from_secs(5);
+/// Well within the time for which the target keeps its changes.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Follower<'a> {
     source: &'a SourceDatabase,
     pub target: Target,
-    slot: &'a Slot,
+    slots: &'a [Slot<'a>],
     skip: &'a [String],
     ledger: Ledger,
     layout: Layout,
     types: Types,
-    applier: Applier,
+    /// One for each slot. They take turns, and each writes whole commits in its turn.
+    appliers: Vec<Applier>,
     /// The source's layout is no longer `layout`.
     is_outdated: bool,
+    /// How many changes had been read at the last comparison, and how long that took.
+    last_proof: Option<(u64, Duration)>,
     lag: Lag,
     clock: SystemClock,
     next_report: Duration,
     next_copy: Duration,
+    next_proof: Duration,
+    next_audit: Duration,
 }
 
 impl<'a> Follower<'a> {
     pub async fn open(
-        source: &'a SourceDatabase,
+        slots: &'a [Slot<'a>],
         target: Target,
-        slot: &'a Slot,
         skip: &'a [String],
         ledger: Ledger,
     ) -> anyhow::Result<Follower<'a>> {
+        let mut appliers = Vec::new();
+        for at in 0..slots.len() {
+            appliers.push(Applier::open(slots, at, &ledger).await?);
+        }
         Ok(Follower {
-            applier: Applier::open(source, slot, &ledger).await?,
-            source,
+            source: slots[0].server,
             target,
-            slot,
+            slots,
             skip,
             ledger,
             layout: Layout::default(),
             types: Types::new(),
+            appliers,
             is_outdated: false,
+            last_proof: None,
             lag: Lag::default(),
             clock: SystemClock::new(),
             next_report: REPORT_INTERVAL,
             next_copy: Duration::ZERO,
+            next_proof: Duration::ZERO,
+            next_audit: AUDIT_INTERVAL,
         })
+    }
+
+    /// Closes the streams.
+    pub fn into_ledger(self) -> Ledger {
+        self.ledger
     }
 
     /// Ends only with an error.
     pub async fn follow(&mut self) -> anyhow::Result<()> {
+        let mut patience = Patience::Endless;
         loop {
-            self.catch_up().await?;
-            let copied = self.copy_stale().await;
-            // DDL after the snapshot can make a copy fail, which the next one then makes up for.
-            if copied.is_err() && !self.has_new_layout().await.unwrap_or(false) {
-                return copied;
+            match snapshot::take(self.slots, patience).await {
+                Ok(snapshots) => self.run_round(&snapshots).await?,
+                Err(error) if snapshot::has_given_up(&error) => self.next_proof = self.clock.elapsed() + PROOF_REST_MIN,
+                Err(error) => return Err(error),
             }
-            if copied.is_err() {
-                self.target.recover().await?;
-            }
-            self.source.end().await?;
-            let mut next_look = self.clock.elapsed() + REPORT_INTERVAL;
-            while self.applier.is_within_commit || !self.needs_copy() || self.clock.elapsed() < self.next_copy {
-                self.advance(None).await?;
-                let now = self.clock.elapsed();
-                if now >= next_look && !self.is_outdated {
-                    self.is_outdated = self.has_new_layout().await?;
-                    next_look = self.after_rest(now, LAYOUT_REST_FACTOR);
-                }
-            }
+            snapshot::end(self.slots).await?;
+            patience = self.apply_until_round().await?;
         }
     }
 
@@ -102,55 +111,56 @@ impl<'a> Follower<'a> {
     /// # Errors
     /// If rows or definitions differ, or the source is still being written to. It can then be followed further.
     pub async fn complete(&mut self) -> anyhow::Result<()> {
-        self.catch_up().await?;
+        self.catch_up(&snapshot::take(self.slots, Patience::Endless).await?).await?;
         tables::check_definitions(self.source, &mut self.target, &self.ledger).await?;
-        for relation in self.layout.relations.values().filter(|relation| !relation.is_logged) {
+        for relation in self.layout.relations.iter().flat_map(|all| all.values()).filter(|it| !it.is_logged) {
             self.ledger.set(Entry::Slice(relation.slice.clone()), None);
+        }
+        for (name, _) in self.layout.tables.iter().filter(|(_, table)| table.prints_definitions) {
+            self.ledger.forget_proofs(name, &TimeRanges::all());
         }
         self.copy_stale().await?;
         self.check_still().await?;
-        let mut sums = Vec::new();
-        for table in rows::tables(self.source).await? {
-            if self.layout.tables.contains_key(&table.name) {
-                sums.push((rows::all_of(&table.name), self.prove(&table).await?));
-            }
-        }
+        let compared = self.prove().await?;
+        let filled =
+            buckets::update(self.source, &mut self.target, &self.layout, &mut self.ledger, Round::Last).await?;
         self.check_still().await?;
+        buckets::check_still(self.source, &self.ledger, &filled).await?;
         (&self.target.client).run("BEGIN").await?;
-        for (what, sum) in sums {
-            self.target.note(&what, Some(sum)).await?;
+        for name in self.layout.tables.keys() {
+            let (shown, mut total) = (printable(name), Digest::default());
+            ensure!(proofs::missing(&self.ledger, name).is_empty(), "somebody else writes to {shown} here");
+            self.ledger.proofs(name).for_each(|(_, digest)| total.add(digest));
+            let count = compared.get(name).copied().unwrap_or_default();
+            say(&format!("{shown}: {} rows; {count} were compared now\n", total.rows_count));
+            self.target.note(&rows::all_of(name), Some(total.sum)).await?;
         }
+        for aggregate in &filled {
+            self.target.note(&aggregate.done(false), None).await?;
+        }
+        // From now on the aggregates are the user's.
+        self.ledger.remove(|entry| entry.aggregate().is_some());
         self.ledger.set(Entry::Finished, None);
         self.ledger.commit(&self.target).await?;
         self.target.read_notes().await
     }
 
-    /// Compares a table with the source, copies what differs, and returns the sum of its digest.
-    async fn prove(&mut self, table: &rows::Table) -> anyhow::Result<u64> {
-        let name = printable(&table.name);
-        // The slices that differ are copied first. If that does not help, all are, because rows here may lie in none of them.
-        for extent in [Some(Extent::Differing), Some(Extent::All), None] {
-            let comparison = Comparison::new(self.source, &self.target, table).await?;
-            let [theirs, ours] = comparison.digests("true").await?;
-            if theirs == ours {
-                say(&format!("{name}: {} rows\n", ours.rows_count));
-                return Ok(ours.sum);
-            }
-            let Some(extent) = extent else { break };
-            say(&format!("{name}: its {} rows differ from the {} at the source\n", ours.rows_count, theirs.rows_count));
-            for slice in self.layout.versions.keys().filter(|slice| slice.table == table.name) {
-                if extent == Extent::All || comparison.digests(&slice.condition).await.map(|[a, b]| a != b)? {
-                    self.ledger.set(Entry::Slice(slice.clone()), None);
+    /// Takes a new snapshot, and names a table that has changed since the last one. It applies nothing.
+    pub async fn later_write(&mut self) -> anyhow::Result<Option<String>> {
+        let snapshots = snapshot::take(self.slots, Patience::Endless).await?;
+        for (applier, snapshot) in self.appliers.iter_mut().zip(&snapshots) {
+            while !applier.has_reached(snapshot) {
+                applier.gather(&self.layout, &mut self.ledger, Some(snapshot)).await?;
+                if let Some(name) = applier.changed_table(&self.layout) {
+                    return Ok(Some(printable(name)));
                 }
             }
-            self.copy_stale().await?;
-            self.check_still().await?;
         }
-        let why = Comparison::new(self.source, &self.target, table).await?.explain("true").await?;
-        bail!("{name}: {}", printable(&why))
+        let layout = Layout::read(self.slots, self.skip).await?;
+        Ok(layout.difference(&self.layout).map(|name| printable(name)))
     }
 
-    /// Goes on at a new snapshot, up to which the stream has nothing to apply.
+    /// Goes on at a new snapshot, up to which the streams have nothing to apply.
     async fn check_still(&mut self) -> anyhow::Result<()> {
         match self.later_write().await? {
             Some(table) => bail!("{table} is still being written to at the source; stop its writers first"),
@@ -158,23 +168,64 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Takes a new snapshot, and names a table that has changed since the last one. It applies nothing.
-    pub async fn later_write(&mut self) -> anyhow::Result<Option<String>> {
-        let snapshot = Snapshot::take(self.source).await?;
-        while !self.applier.has_reached(&snapshot) {
-            self.applier.gather(&self.layout, &mut self.ledger, Some(&snapshot)).await?;
-            if let Some(name) = self.applier.changed_relation() {
-                return Ok(Some(printable(&self.layout.relations[name].slice.table)));
-            }
+    async fn run_round(&mut self, snapshots: &[Snapshot]) -> anyhow::Result<()> {
+        self.catch_up(snapshots).await?;
+        let mut outcome = self.copy_stale().await;
+        if outcome.is_ok() && self.clock.elapsed() >= self.next_proof {
+            outcome = self.prepare_finish().await;
         }
-        let layout = Layout::read(self.source, self.skip).await?;
-        Ok(layout.difference(&self.layout).map(|name| printable(name)))
+        let Err(error) = outcome else { return Ok(()) };
+        // DDL after the snapshot can make a round fail, which the next one then makes up for.
+        if error.is::<lock::Replaced>() || !self.has_new_layout().await.unwrap_or(false) {
+            return Err(error);
+        }
+        self.is_outdated = true;
+        self.target.recover().await
     }
 
-    /// Takes a new snapshot, adopts its layout, and applies the stream up to it.
-    async fn catch_up(&mut self) -> anyhow::Result<()> {
-        let snapshot = Snapshot::take(self.source).await?;
-        let layout = Layout::read(self.source, self.skip).await?;
+    async fn prepare_finish(&mut self) -> anyhow::Result<()> {
+        let start = self.clock.elapsed();
+        self.prove().await?;
+        buckets::update(self.source, &mut self.target, &self.layout, &mut self.ledger, Round::Following).await?;
+        let (now, before) = (self.clock.elapsed(), self.last_proof.map(|(_, duration)| duration));
+        if before.is_none() {
+            say("all rows are compared; --finish reads only what changes from now on\n");
+        }
+        // One long comparison, such as the first, does not put off the next.
+        let rest = before.unwrap_or_default().min(now - start) * PROOF_REST_FACTOR;
+        (self.next_proof, self.last_proof) =
+            (now + rest.max(PROOF_REST_MIN), Some((self.changes_count(), now - start)));
+        Ok(())
+    }
+
+    /// Applies the streams until a round is due. One that only compares is not worth a long wait for its snapshot.
+    async fn apply_until_round(&mut self) -> anyhow::Result<Patience> {
+        let (mut next_look, mut turn) = (self.clock.elapsed() + REPORT_INTERVAL, 0);
+        loop {
+            self.advance(turn, None).await?;
+            if self.appliers[turn].is_within_commit {
+                continue;
+            }
+            turn = (turn + 1) % self.appliers.len();
+            self.audit_if_due().await?;
+            let now = self.clock.elapsed();
+            if now >= next_look && !self.is_outdated {
+                self.is_outdated = self.has_new_layout().await?;
+                next_look = self.after_rest(now, LAYOUT_REST_FACTOR);
+            }
+            if self.needs_copy() {
+                if now >= self.next_copy {
+                    return Ok(Patience::Endless);
+                }
+            } else if now >= self.next_proof && self.needs_proof() {
+                return Ok(Patience::Short);
+            }
+        }
+    }
+
+    /// Adopts the layout of the snapshots, and applies the streams up to them.
+    async fn catch_up(&mut self, snapshots: &[Snapshot]) -> anyhow::Result<()> {
+        let layout = Layout::read(self.slots, self.skip).await?;
         if layout.tables != self.layout.tables || layout.tables.is_empty() {
             self.types = tables::prepare(self.source, &mut self.target, &layout, &mut self.ledger).await?;
         }
@@ -189,29 +240,34 @@ impl<'a> Follower<'a> {
         }
         self.ledger.save(&self.target).await?;
         (self.layout, self.is_outdated) = (layout, false);
-        while !self.applier.has_reached(&snapshot) {
-            self.advance(Some(&snapshot)).await?;
+        for (at, snapshot) in snapshots.iter().enumerate() {
+            while !self.appliers[at].has_reached(snapshot) {
+                self.advance(at, Some(snapshot)).await?;
+            }
         }
         Ok(())
     }
 
-    async fn advance(&mut self, end: Option<&Snapshot>) -> anyhow::Result<()> {
-        self.applier.gather(&self.layout, &mut self.ledger, end).await?;
-        if !self.applier.write(&self.target, &self.layout, &self.types, &mut self.ledger).await? {
-            self.applier = Applier::open(self.source, self.slot, &self.ledger).await?;
+    async fn advance(&mut self, at: usize, end: Option<&Snapshot>) -> anyhow::Result<()> {
+        self.appliers[at].gather(&self.layout, &mut self.ledger, end).await?;
+        if !self.appliers[at].write(&self.target, &self.layout, &self.types, &mut self.ledger).await? {
+            self.appliers[at] = Applier::open(self.slots, at, &self.ledger).await?;
         }
         if self.clock.elapsed() >= self.next_report {
             lock::check(&self.target).await?;
             let waiting = if self.needs_copy() { "; some rows wait to be copied" } else { "" };
-            let remark = format!("{} changes{waiting}", self.applier.changes_count);
-            let position = self.ledger.number(&Entry::Position).unwrap_or_default();
-            self.lag.report(self.source, position, self.applier.commit_time.as_deref(), &remark).await?;
+            let remark = format!("{} changes{waiting}", self.changes_count());
+            let progress = self.slots.iter().zip(&self.appliers).map(|(slot, applier)| {
+                (slot.server, self.ledger.number(&slot.entry()).unwrap_or_default(), applier.commit_time.as_deref())
+            });
+            let progress = progress.collect::<Vec<_>>();
+            self.lag.report(&progress, &remark).await?;
             self.next_report = self.clock.elapsed() + REPORT_INTERVAL;
         }
         Ok(())
     }
 
-    /// The stream must have been applied exactly up to the source's open snapshot.
+    /// The streams must have been applied exactly up to the source's open snapshot.
     async fn copy_stale(&mut self) -> anyhow::Result<()> {
         self.ledger.save(&self.target).await?;
         let (start, stale) = (self.clock.elapsed(), self.stale().cloned().collect::<Vec<_>>());
@@ -221,10 +277,12 @@ impl<'a> Follower<'a> {
             let table = tables.iter().find(|table| table.name == *name).context("the source has lost a table")?;
             let is_whole = self.ledger.slices().all(|(slice, version)| slice.table != *name || version.is_none());
             if is_whole {
+                self.ledger.forget_proofs(name, &TimeRanges::all());
                 (&self.target.client).run(&format!("TRUNCATE {name}")).await?;
             }
             for (done, slice) in slices.iter().enumerate() {
                 lock::check(&self.target).await?;
+                self.audit_if_due().await?;
                 rows::show_progress(done, slices.len(), count);
                 let (entry, version) = (Entry::Slice(slice.clone()), self.layout.versions.get(slice).copied());
                 if version.is_some() || !is_whole {
@@ -244,9 +302,61 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    async fn copy(&self, table: &rows::Table, slice: &Slice) -> anyhow::Result<u64> {
+    /// Forgets the proofs of the source's rows in the slice. The audit finds those of the rows that were here.
+    async fn copy(&mut self, table: &rows::Table, slice: &Slice) -> anyhow::Result<u64> {
+        if self.ledger.proofs(&table.name).next().is_some() {
+            let rows = format!("({}) AS rows", table.at_source("*", &slice.condition));
+            let column = proofs::range_column(&self.layout, &self.types, &table.name);
+            let found = extents(&self.source.client, &rows, column, &[]).await.context("the source")?;
+            self.ledger.forget_proofs(&table.name, &found.iter().map(|extent| extent.range).collect());
+        }
         writes::delete(&self.target, &table.name, &slice.condition).await?;
         table.copy(self.source, &self.target, &slice.condition).await
+    }
+
+    /// Compares all rows that lack a proof, and copies those again that differ. Returns how many it has read of each table. No slice
+    /// may be stale, and the streams must have been applied exactly up to the source's open snapshot.
+    async fn prove(&mut self) -> anyhow::Result<BTreeMap<String, u64>> {
+        let (mut tables, mut counts) = (rows::tables(self.source).await?, BTreeMap::<String, u64>::new());
+        tables.retain(|table| self.layout.tables.contains_key(&table.name));
+        for is_repeated in [false, true] {
+            self.audit().await?;
+            for table in &tables {
+                let column = proofs::range_column(&self.layout, &self.types, &table.name);
+                let (name, mut prover) = (printable(&table.name), Prover::new(table, column, &self.ledger));
+                while prover.advance(self.source, &self.target, &mut self.ledger).await? {
+                    lock::check(&self.target).await?;
+                    self.audit_if_due().await?;
+                }
+                *counts.entry(table.name.clone()).or_default() += prover.rows_count;
+                let differing = prover.differing();
+                let Some(first) = differing.first() else { continue };
+                if is_repeated {
+                    let comparison = Comparison::new(self.source, &self.target, table).await?;
+                    bail!("{name}: {}", printable(&comparison.explain(&first.condition).await?));
+                }
+                let [theirs, ours] = prover.differing_counts;
+                say(&format!("{name}: its {ours} rows differ from the {theirs} at the source\n"));
+                for slice in differing {
+                    self.ledger.set(Entry::Slice(slice), None);
+                }
+            }
+            if self.stale().next().is_none() {
+                break;
+            }
+            self.copy_stale().await?;
+        }
+        Ok(counts)
+    }
+
+    async fn audit(&mut self) -> anyhow::Result<()> {
+        proofs::audit(&self.target, &self.layout, &self.types, &mut self.ledger).await?;
+        self.next_audit = self.clock.elapsed() + AUDIT_INTERVAL;
+        Ok(())
+    }
+
+    async fn audit_if_due(&mut self) -> anyhow::Result<()> {
+        if self.clock.elapsed() >= self.next_audit { self.audit().await } else { Ok(()) }
     }
 
     fn stale(&self) -> impl Iterator<Item = &Slice> {
@@ -258,10 +368,21 @@ impl<'a> Follower<'a> {
         self.is_outdated || self.stale().next().is_some()
     }
 
+    fn needs_proof(&self) -> bool {
+        self.last_proof.is_none_or(|(count, _)| count != self.changes_count())
+            || self.layout.tables.keys().any(|table| !proofs::missing(&self.ledger, table).is_empty())
+    }
+
+    fn changes_count(&self) -> u64 {
+        self.appliers.iter().map(|applier| applier.changes_count).sum()
+    }
+
     async fn has_new_layout(&self) -> anyhow::Result<bool> {
-        self.source.renew().await?;
-        let layout = Layout::read(self.source, self.skip).await?;
-        self.source.end().await?;
+        for slot in self.slots {
+            slot.server.renew().await.with_context(|| slot.place())?;
+        }
+        let layout = Layout::read(self.slots, self.skip).await?;
+        snapshot::end(self.slots).await?;
         Ok(layout.difference(&self.layout).is_some())
     }
 

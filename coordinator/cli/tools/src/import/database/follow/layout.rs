@@ -2,15 +2,23 @@
 //!
 //! The stream does not show DDL. So each slice has a version, which changes with whatever can alter rows without a trace in the
 //! stream: a rewrite, a new column, a renamed label of an enum, or a chunk or partition that comes or goes.
+//!
+//! A distributed chunk counts only on the data node from which the access node reads it. Its version also changes with that node.
 
+use super::super::printable;
+use super::super::range_column::RangeColumn;
 use super::super::source::SourceDatabase;
+use super::slot::Slot;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use tokio_postgres::Row;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-const NO_CHUNKS: &str = "SELECT 0::oid, 0::oid, '', false WHERE false";
+const NO_CHUNKS: &str = "SELECT 0::oid, 0::oid, '', '' WHERE false";
+const TIME_COLUMNS: &str = "SELECT hypertable_schema, hypertable_name, column_name \
+    FROM timescaledb_information.dimensions WHERE dimension_number = 1";
+const NO_TIME_COLUMNS: &str = "SELECT NULL::name, NULL::name, NULL::name WHERE false";
 
 #[derive(Default)]
 pub struct Layout {
@@ -19,8 +27,8 @@ pub struct Layout {
     /// The tables that `--skip` names. They have no slices.
     pub skipped: BTreeMap<String, Table>,
     pub versions: BTreeMap<Slice, u64>,
-    /// By their names in the stream.
-    pub relations: HashMap<String, Relation>,
+    /// For each slot, by their names in its stream.
+    pub relations: Vec<HashMap<String, Relation>>,
 }
 
 #[derive(PartialEq)]
@@ -28,6 +36,9 @@ pub struct Table {
     pub schema: String,
     pub plain_name: String,
     pub columns: Vec<Column>,
+    pub range_column: Option<RangeColumn>,
+    /// The texts of its values depend on composite types or on the names of objects.
+    pub prints_definitions: bool,
     has_parts: bool,
 }
 
@@ -60,34 +71,61 @@ pub struct Column {
 }
 
 impl Layout {
-    /// Reads it at the source's open snapshot.
-    pub async fn read(source: &SourceDatabase, skip: &[String]) -> anyhow::Result<Layout> {
-        let chunks = if source.has_timescaledb { include_str!("chunks.sql") } else { NO_CHUNKS };
-        let rows = source.ask(&include_str!("layout.sql").replace("{chunks}", chunks)).await;
-        let mut layout = Layout::default();
-        for row in rows.context("cannot read the source's tables")? {
+    /// Reads it at the open snapshots of the slots' servers.
+    pub async fn read(slots: &[Slot<'_>], skip: &[String]) -> anyhow::Result<Layout> {
+        let source = slots[0].server;
+        let time_columns = if source.has_timescaledb { TIME_COLUMNS } else { NO_TIME_COLUMNS };
+        let ranges = source.ask(&include_str!("range_columns.sql").replace("{time_columns}", time_columns)).await;
+        let ranges = ranges.context("cannot read the source's tables")?;
+        let ranges = ranges.iter().map(|row| (row.get("table_name"), row)).collect::<HashMap<&str, _>>();
+        let mut layout = Layout { relations: slots.iter().map(|_| HashMap::new()).collect(), ..Layout::default() };
+        let mut distributed = HashMap::<String, (usize, Slice)>::new();
+        for row in relations(source).await? {
             let (name, condition): (String, Option<String>) = (row.get("table_name"), row.get("condition"));
             if row.get("is_table") {
-                let (schema, plain_name) = (row.get("schema"), row.get("plain_name"));
-                let table = Table { schema, plain_name, columns: columns(&row), has_parts: condition.is_none() };
+                let table = Table::new(&row, ranges.get(name.as_str()).context("the source has lost a table")?);
                 let is_skipped = skip.iter().any(|name| table.is_called(name));
                 let tables = if is_skipped { &mut layout.skipped } else { &mut layout.tables };
                 tables.insert(name.clone(), table);
             }
-            if let Some(condition) = condition.filter(|_| layout.tables.contains_key(&name)) {
-                layout.add_relation(Slice { table: name, condition }, &row);
+            let Some(condition) = condition.filter(|_| layout.tables.contains_key(&name)) else { continue };
+            let slice = Slice { table: name, condition };
+            match row.get::<_, Option<&str>>("node") {
+                None => layout.add_relation(0, slice, &row),
+                Some(node) => {
+                    let at = slots.iter().position(|slot| slot.node.is_some_and(|own| own.name == node));
+                    let at = at.with_context(|| {
+                        let (table, node) = (printable(&slice.table), printable(node));
+                        format!("{table} has rows on the data node {node}, which was not available when this run began")
+                    })?;
+                    layout.add_version(&slice, &row);
+                    distributed.insert(row.get("name"), (at, slice));
+                }
+            }
+        }
+        for (at, slot) in slots.iter().enumerate().skip(1) {
+            for row in relations(slot.server).await.with_context(|| slot.place())? {
+                let chunk = row.get::<_, Option<&str>>("compressed_chunk").unwrap_or_else(|| row.get("name"));
+                if let Some((_, slice)) = distributed.get(chunk).filter(|(reader, _)| *reader == at) {
+                    layout.add_relation(at, slice.clone(), &row);
+                }
             }
         }
         Ok(layout)
     }
 
-    fn add_relation(&mut self, slice: Slice, row: &Row) {
+    fn add_version(&mut self, slice: &Slice, row: &Row) {
         let version = self.versions.entry(slice.clone()).or_default();
         *version = xxh3_64_with_seed(row.get::<_, &str>("version").as_bytes(), *version);
+    }
+
+    fn add_relation(&mut self, slot: usize, slice: Slice, row: &Row) {
+        self.add_version(&slice, row);
         let (columns, key) = (columns(row), row.get::<_, Vec<String>>("key"));
         let key = (0..columns.len()).filter(|at| key.contains(&columns[*at].name)).collect();
-        let (is_compressed, is_logged) = (row.get("is_compressed"), row.get("is_logged"));
-        self.relations.insert(row.get("name"), Relation { slice, columns, key, is_compressed, is_logged });
+        let is_compressed = row.get::<_, Option<&str>>("compressed_chunk").is_some();
+        let relation = Relation { slice, columns, key, is_compressed, is_logged: row.get("is_logged") };
+        self.relations[slot].insert(row.get("name"), relation);
     }
 
     /// A table that is not the same in both.
@@ -101,9 +139,29 @@ impl Layout {
 }
 
 impl Table {
+    /// From its rows of `layout.sql` and `range_columns.sql`.
+    fn new(row: &Row, ranges: &Row) -> Table {
+        let name = ranges.get::<_, Option<&str>>("column_name");
+        Table {
+            schema: row.get("schema"),
+            plain_name: row.get("plain_name"),
+            columns: columns(row),
+            range_column: name
+                .and_then(|name| RangeColumn::new(name, ranges.get("type_name"), ranges.get("is_nullable"))),
+            prints_definitions: ranges.get("prints_definitions"),
+            has_parts: row.get::<_, Option<&str>>("condition").is_none(),
+        }
+    }
+
     fn is_called(&self, name: &str) -> bool {
         name == self.plain_name || name == format!("{}.{}", self.schema, self.plain_name)
     }
+}
+
+/// The rows of `layout.sql`.
+async fn relations(server: &SourceDatabase) -> anyhow::Result<Vec<Row>> {
+    let chunks = if server.has_timescaledb { include_str!("chunks.sql") } else { NO_CHUNKS };
+    server.ask(&include_str!("layout.sql").replace("{chunks}", chunks)).await.context("cannot read the source's tables")
 }
 
 fn columns(row: &Row) -> Vec<Column> {

@@ -1,10 +1,10 @@
 -- Each table, followed by its partitions or chunks. `layout.rs` describes the columns, and fills in what stands in braces.
 SELECT t.name AS table_name, t.nspname::text AS schema, t.relname::text AS plain_name, c.oid = t.oid AS is_table,
-    format('%I.%I', n.nspname, c.relname) AS name, condition, is_compressed, c.relkind = 'r' AND c.relpersistence = 'p' AS is_logged,
-    names, labels, types, generated, coalesce(key, '{}') AS key,
+    format('%I.%I', n.nspname, c.relname) AS name, condition, compressed_chunk, c.relkind = 'r' AND c.relpersistence = 'p' AS is_logged,
+    names, labels, types, generated, coalesce(key, '{}') AS key, node,
     -- The rows of the schema and of the relation's type change with their names, so a name that was changed and changed back shows too.
     ROW(c.oid, c.relfilenode, n.xmin, (SELECT xmin FROM pg_type WHERE oid = c.reltype), numbers, names, types, generated, key, enums,
-        ARRAY(SELECT xmin FROM pg_inherits WHERE inhrelid = c.oid ORDER BY inhseqno))::text AS version
+        ARRAY(SELECT xmin FROM pg_inherits WHERE inhrelid = c.oid ORDER BY inhseqno))::text || coalesce(placement, '') AS version
 FROM (
     WITH RECURSIVE tree (root, id, kind) AS (
         SELECT oid, oid, relkind FROM relations WHERE relkind IN ('r', 'p')
@@ -18,14 +18,19 @@ FROM (
         WHERE (partstrat <> 'h' AND (SELECT opcdefault FROM pg_opclass WHERE oid = class)
             AND (atttypid = ANY ('{int2, int4, int8, date, timestamp, timestamptz, uuid}'::regtype[])
                 OR partstrat = 'l' AND sorting = 100 AND atttypid = ANY ('{text, varchar}'::regtype[]))) IS NOT TRUE),
-    chunks (root, id, condition, is_compressed) AS ({chunks})
+    chunks (root, id, condition, compressed_chunk) AS ({chunks})
     SELECT root, id, CASE WHEN kind = 'p' THEN NULL WHEN id = root OR root IN (TABLE unsliced) THEN 'true'
-        ELSE coalesce(pg_get_partition_constraintdef(id), 'true') END, false
+        ELSE coalesce(pg_get_partition_constraintdef(id), 'true') END, NULL::text
     FROM tree WHERE root NOT IN (SELECT root FROM chunks)
     UNION ALL
     TABLE chunks
-) AS parts (root, id, condition, is_compressed)
+) AS parts (root, id, condition, compressed_chunk)
     JOIN relations t ON t.oid = root JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = c.relnamespace
+    -- Of the replicas of a distributed chunk, the access node reads the one that its foreign table names.
+    LEFT JOIN (
+        SELECT ftrelid, srvname::text, concat(srvname, ' ', f.xmin)
+        FROM pg_foreign_table f JOIN pg_foreign_server s ON s.oid = ftserver JOIN pg_foreign_data_wrapper w ON w.oid = srvfdw
+        WHERE fdwname = 'timescaledb_fdw') AS distributed (chunk, node, placement) ON chunk = c.oid
     JOIN LATERAL (
         SELECT array_agg(attnum ORDER BY attnum), array_agg(attname::text ORDER BY attnum), array_agg(quote_ident(attname) ORDER BY attnum),
             array_agg(format_type(atttypid, atttypmod) ORDER BY attnum), array_agg(attgenerated <> '' ORDER BY attnum)

@@ -5,7 +5,6 @@
 //! to the source     'r' written:u64 flushed:u64 applied:u64 time:i64 wants_answer:u8
 //! ```
 
-use super::super::source::SourceDatabase;
 use super::slot::Slot;
 use crate::client::connection::{Connection, Event};
 use anyhow::{Context, bail, ensure};
@@ -36,21 +35,22 @@ pub struct Stream {
 
 impl Stream {
     /// It has the commits after the position.
-    pub async fn open(source: &SourceDatabase, slot: &Slot, position: u64) -> anyhow::Result<Stream> {
-        slot.release(source).await?;
-        ensure!(slot.reaches(source, position).await?, "the slot is lost");
-        let (mut connection, start) = (source.replication().await?, PgLsn::from(position));
+    pub async fn open(slot: &Slot<'_>, position: u64) -> anyhow::Result<Stream> {
+        slot.release().await?;
+        ensure!(slot.reaches(position).await?, "the slot is lost");
+        let (mut connection, start) = (slot.server.replication().await?, PgLsn::from(position));
         let options = "\"include-timestamp\" 'on', \"skip-empty-xacts\" 'off'";
         connection.query(&format!("START_REPLICATION SLOT {} LOGICAL {start} ({options})", slot.name)).await?;
         loop {
             match connection.next().await? {
                 Event::CopyOut { .. } => break,
-                event => _ = frame(event).context("the source")?,
+                event => _ = frame(event).with_context(|| slot.place())?,
             }
         }
         let ((sender, received), (confirmed, watched)) = (mpsc::channel(1), watch::channel(position));
         let mut reader = JoinSet::new();
-        reader.spawn(read(connection, sender, watched));
+        let place = slot.place();
+        reader.spawn(async move { read(connection, sender, watched).await.context(place) });
         Ok(Stream { frames: VecDeque::new(), received, confirmed, reader })
     }
 
@@ -61,7 +61,7 @@ impl Stream {
         }
         match tokio::time::timeout(patience, self.received.recv()).await {
             Ok(Some(frames)) => self.frames = frames,
-            Ok(None) => self.reader.join_next().await.context("the stream has ended")??.context("the source")?,
+            Ok(None) => self.reader.join_next().await.context("the stream has ended")???,
             Err(_) => {}
         }
         Ok(())
