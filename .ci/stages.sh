@@ -14,7 +14,7 @@ touch "$scratch"/{stages,failures,skipped}
 groups_of_gate=("needs PostgreSQL" "needs PostgreSQL 18" "needs clients" "needs root")
 groups_of_long=("slow" "slow, with PostgreSQL" "kill points" "needs the previous release" "needs older readers"
     "needs Zabbix" "needs dbt" "needs Prometheus' scripts" "needs PostgreSQL's specs" "needs PostGIS"
-    "needs TimescaleDB" "injected bugs" "soak")
+    "needs TimescaleDB" "needs multi-node" "injected bugs" "soak")
 groups_by_hand=("by hand")
 
 # finish NAME STARTED PASSED FAILED: notes a stage's result in a file, so that stages can run side by side.

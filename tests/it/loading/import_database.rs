@@ -9,7 +9,7 @@ use tokio_postgres::config::Host;
 const PASSWORD: &str = "ours";
 
 pub struct Sides {
-    cluster: Cluster,
+    pub cluster: Cluster,
     config: Config,
     pub source: Session,
     pub target: Session,
@@ -21,10 +21,11 @@ impl Sides {
         let dir = scratch_dir();
         let file = dir.path().join("password").display().to_string();
         std::fs::write(&file, PASSWORD).unwrap();
-        let (cluster, config) = (
-            Cluster::adopt(Shape::Embedded, dir, &[], &["--superuser-password-file", &file], PASSWORD).await,
-            scratch_database(&server).await,
-        );
+        let cluster = Cluster::adopt(Shape::Embedded, dir, &[], &["--superuser-password-file", &file], PASSWORD).await;
+        Sides::between(scratch_database(&server).await, cluster).await
+    }
+
+    pub async fn between(config: Config, cluster: Cluster) -> Sides {
         let (source, target) = (connect(&config).await.unwrap(), cluster.connect().await);
         source.run("SET TimeZone = 'UTC'").await;
         Sides { cluster, config, source, target }

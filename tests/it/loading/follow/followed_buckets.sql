@@ -8,6 +8,7 @@ CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous, timescaledb.materia
 SELECT add_continuous_aggregate_policy('daily', interval '10 days', NULL, '1 day', initial_start => '2200-01-01');
 \follow
 \equal
+\said public.daily: filled
 SELECT drop_chunks('readings', older_than => now() - interval '35 days');
 DELETE FROM readings WHERE time < now() - interval '20 days' AND meter = 2;
 DELETE FROM readings WHERE time > current_date - 4 AND time < current_date - 3;

@@ -59,7 +59,7 @@ TRUNCATE events;
 CALL refresh_continuous_aggregate('daily', '2024-01-02', NULL);
 \follow
 \equal
-\succeeds --finish: rows copied: 1
+\succeeds --finish: public.daily: filled
 \equal
 \same TABLE daily ORDER BY 1
 \same SELECT proc_name FROM timescaledb_information.jobs WHERE job_id >= 1000

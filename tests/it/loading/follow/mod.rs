@@ -18,6 +18,8 @@
 //!
 //! `ROLE_` stands for a prefix that no other test's roles have.
 
+mod multi_node;
+
 use super::import_database::Sides;
 use crate::cluster::{Polling, Running, scratch_dir};
 use crate::replicas::until;
@@ -223,6 +225,39 @@ async fn all_tables_are_equal_after_two_kills_under_pgbench() {
     it.until_all_equal().await;
     assert_eq!(it.sides.target.code("DELETE FROM pgbench_branches").await, "23503");
     assert_eq!(it.sides.source.value(SLOTS).await, "0|0");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn the_last_step_reads_only_what_has_changed_on_either_side() {
+    let mut it = Move::start().await;
+    let tables = "CREATE TABLE readings (id int PRIMARY KEY); INSERT INTO readings SELECT generate_series(1, 250000); \
+        CREATE TABLE settled AS SELECT generate_series(1, 9) AS n; CREATE TABLE meddled AS TABLE settled; ANALYZE";
+    it.sides.source.run(tables).await;
+    it.follow("");
+    it.until("the comparison", async |it| it.said().contains("all rows are compared")).await;
+    it.follower = None;
+    it.sides.source.run("INSERT INTO readings SELECT generate_series(250001, 250100)").await;
+    it.sides.target.run("UPDATE meddled SET n = 0 WHERE n = 5").await;
+
+    // A session reports what it has read before it leaves this view.
+    let sessions =
+        "SELECT pid FROM pg_stat_activity WHERE application_name = 'seriatim import' AND datname = current_database()";
+    let reads = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'readings'";
+    until(&it.sides.source, sessions, &[]).await;
+    let before = it.sides.source.number(reads).await;
+    it.import("--finish", true, "public.readings: 250100 rows; 50100 were compared now").await;
+    until(&it.sides.source, sessions, &[]).await;
+    let count = it.sides.source.number(reads).await - before;
+    assert!((50_100..51_000).contains(&count), "{count}");
+    for line in ["public.settled: 9 rows; 0 were compared now", "public.meddled: its 9 rows differ"] {
+        assert!(it.report.contains(line), "{}", it.report);
+    }
+    it.sides.agree(&["SELECT count(*), sum(id) FROM readings", "TABLE meddled ORDER BY n"]).await;
+
+    // The proofs add up to the digest by which a later run knows that the source still has the same rows.
+    it.sides.target.run("INSERT INTO readings VALUES (0)").await;
+    it.import("--finish", true, "public.readings: was loaded before").await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
