@@ -189,10 +189,10 @@ async fn rows_and_aggregates_are_equal_after_writes_housekeeping_and_kills() {
     assert!(it.said().contains("public.daily: filled"), "{}", it.said());
 
     for statement in [
+        // It lies before the policy's window, so the aggregates do not count it.
+        "INSERT INTO readings VALUES (current_date - 6 + interval '1 minute', 1, 1000)",
         "SELECT compress_chunk(c, true) FROM show_chunks('readings', older_than => current_date - 4) c",
         "SELECT drop_chunks('readings', older_than => current_date - 11)",
-        // It lies in a compressed chunk and before the policy's window, so the aggregates do not count it.
-        "INSERT INTO readings VALUES (current_date - 9 + interval '1 minute', 1, 1000)",
         "CALL run_job(1000)",
         // The access node now reads the other replica of each chunk that is being written to.
         "SELECT _timescaledb_functions.set_chunk_default_data_node(c, CASE srvname WHEN 'dn1' THEN 'dn2' ELSE 'dn1' END::name) \

@@ -7,7 +7,7 @@ SELECT create_distributed_hypertable('readings', 'time', 'device', chunk_time_in
 INSERT INTO readings SELECT current_date - 2 - n * interval '30 minutes', device, n FROM generate_series(1, 576) n, generate_series(0, 7) device;
 CREATE TABLE events (time timestamptz NOT NULL, device int, n int);
 SELECT create_distributed_hypertable('events', 'time', 'device', chunk_time_interval => interval '7 days');
-INSERT INTO events SELECT time, device, 0 FROM readings WHERE v::int % 8 = 0;
+INSERT INTO events SELECT current_date - 2 - n * interval '4 hours', device, 0 FROM generate_series(1, 72) n, generate_series(0, 7) device;
 CREATE MATERIALIZED VIEW hourly WITH (timescaledb.continuous) AS
     SELECT time_bucket('1 hour', time) AS hour, device, avg(v), count(*) FROM readings GROUP BY 1, 2;
 CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous, timescaledb.materialized_only = false) AS
