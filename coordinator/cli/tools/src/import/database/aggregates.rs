@@ -79,7 +79,11 @@ pub async fn read(
         if needed.contains(&aggregate.name) {
             let lower = all.iter().find(|it| it.name == aggregate.source).map_or(&unchanged, |it| &it.history);
             let mut history = History::default();
-            let read = history.read(source, &aggregate.facts, lower, &Window::ALL).await;
+            let query = aggregate.facts.get::<_, Option<&str>>("query");
+            let mut read = history.read(source, &aggregate.facts, query, lower, &Window::ALL).await;
+            if read.is_err() && query.is_some() {
+                read = history.read(source, &aggregate.facts, None, lower, &Window::ALL).await;
+            }
             read.with_context(|| format!("cannot read the source's {}", super::printable(&aggregate.name)))?;
             all[at].history = history;
         }
@@ -131,7 +135,7 @@ impl Aggregate {
         window: &Window,
     ) -> anyhow::Result<u64> {
         let (known_count, mut count) = (self.history.runs.len(), 0);
-        self.history.read(source, &self.facts, lower, window).await?;
+        self.history.read(source, &self.facts, self.facts.get("query"), lower, window).await?;
         // A forced refresh without a start would keep the imported buckets.
         target.run_each((window.range == TimeRange::ALL).then(|| format!("TRUNCATE {}", self.name))).await?;
         self.refresh(target, vec![window.bounds(&self.facts)], true).await?;

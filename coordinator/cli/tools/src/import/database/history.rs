@@ -133,8 +133,8 @@ pub struct History {
 }
 
 impl History {
-    /// Adds the buckets of a window, which comes after those that it has. `facts` is a row of `aggregates.sql`. The source runs the
-    /// aggregate's query for this. If that fails, any bucket that it might change is taken to differ.
+    /// Adds the buckets of a window, which comes after those that it has. `facts` is a row of `aggregates.sql`. Without the aggregate's
+    /// `query`, any bucket that it might change is taken to differ.
     ///
     /// # Errors
     /// The source's.
@@ -142,15 +142,12 @@ impl History {
         &mut self,
         source: &SourceDatabase,
         facts: &Row,
+        query: Option<&str>,
         lower: &History,
         window: &Window,
     ) -> anyhow::Result<()> {
-        let (now, query) = (now(source, facts).await?, facts.get::<_, Option<&str>>("query"));
-        let mut rows = decide(source, facts, query, now, lower, window).await;
-        if rows.is_err() && query.is_some() {
-            rows = decide(source, facts, None, now, lower, window).await;
-        }
-        for row in rows? {
+        let now = now(source, facts).await?;
+        for row in decide(source, facts, query, now, lower, window).await? {
             let (verdict, bounds) = (row.get::<_, &str>("verdict"), |name: &str| row.get::<_, Vec<i64>>(name));
             let arrival = Arrival::named(verdict);
             let run = Run {
