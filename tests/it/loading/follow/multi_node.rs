@@ -188,10 +188,13 @@ async fn rows_and_aggregates_are_equal_after_writes_housekeeping_and_kills() {
     it.until("the comparison", async |it| it.said().contains("all rows are compared")).await;
     assert!(it.said().contains("public.daily: filled"), "{}", it.said());
 
+    // This row lies before the policy's window, so the aggregates do not count it.
+    it.sides.source.run("INSERT INTO readings VALUES (current_date - 6 + interval '1 minute', 1, 1000)").await;
+    // One at a time, as a policy does. TimescaleDB would not notice a deadlock with a reader across the data nodes.
+    for chunk in it.sides.source.lines("SELECT show_chunks('readings', older_than => current_date - 4)").await {
+        it.sides.source.run(&format!("SELECT compress_chunk('{chunk}', true)")).await;
+    }
     for statement in [
-        // It lies before the policy's window, so the aggregates do not count it.
-        "INSERT INTO readings VALUES (current_date - 6 + interval '1 minute', 1, 1000)",
-        "SELECT compress_chunk(c, true) FROM show_chunks('readings', older_than => current_date - 4) c",
         "SELECT drop_chunks('readings', older_than => current_date - 11)",
         "CALL run_job(1000)",
         // The access node now reads the other replica of each chunk that is being written to.
