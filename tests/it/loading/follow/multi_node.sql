@@ -5,7 +5,7 @@ INSERT INTO devices SELECT n, 0 FROM generate_series(0, 7) n;
 CREATE TABLE readings (time timestamptz, device int, v float8, PRIMARY KEY (device, time));
 SELECT create_distributed_hypertable('readings', 'time', 'device', chunk_time_interval => interval '1 day', replication_factor => 2);
 INSERT INTO readings SELECT current_date - 2 - n * interval '30 minutes', device, n FROM generate_series(1, 576) n, generate_series(0, 7) device;
-CREATE TABLE events (time timestamptz NOT NULL, device int, n int);
+CREATE TABLE events (time timestamptz NOT NULL, device int, n bigint);
 SELECT create_distributed_hypertable('events', 'time', 'device', chunk_time_interval => interval '7 days');
 INSERT INTO events SELECT current_date - 2 - n * interval '4 hours', device, 0 FROM generate_series(1, 72) n, generate_series(0, 7) device;
 CREATE MATERIALIZED VIEW hourly WITH (timescaledb.continuous) AS
