@@ -25,6 +25,8 @@ pub(super) struct Staging {
     /// With their index in the log record.
     pub(super) writes: Vec<(usize, StagedWrite)>,
     pub(super) removals: Vec<(ReplicaId, Arc<Removal>)>,
+    /// The chunks whose rows it has named by their identities.
+    pub(super) identified: Vec<ReplicaId>,
     pub(super) locks: Vec<RowLock>,
     /// Each new row has all its keys from rows that `removals` has. The check of the keys finds that out.
     pub(super) keeps_keys: bool,
@@ -35,6 +37,23 @@ impl Staging {
     pub(super) fn chunks(&self) -> impl Iterator<Item = ReplicaId> {
         let claimed = self.removals.iter().map(|(chunk, _)| *chunk).chain(self.locks.iter().map(|lock| lock.chunk));
         self.writes.iter().map(|(_, write)| write.chunk).chain(claimed)
+    }
+
+    /// A statement that reads an earlier state of its transaction knows the rows that it has removed since by their addresses. It
+    /// would take one that has moved for another row, and give it a second successor.
+    ///
+    /// # Errors
+    /// `OldAddress` if it has the address of a row that the transaction removes already.
+    pub(super) fn check_removed_once(&self, state: &State, txn: TxnId) -> Result<()> {
+        for (chunk, removal) in self.removals.iter().filter(|(chunk, _)| !self.identified.contains(chunk)) {
+            let Some(own) = state.staged(txn, *chunk) else { continue };
+            for (part, rows) in &removal.parts {
+                if own.removed().get(part).is_some_and(|removed| !removed.is_disjoint(rows)) {
+                    return Err(StorageError::OldAddress(*chunk));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The last commit that may have held its rows or keys. It is known by chunks, so it may have held only others.

@@ -18,7 +18,7 @@ use crate::delta::{DeltaRows, Intakes};
 use crate::error::{Result, StorageError};
 use crate::redo::{Kind, Record, Removal, encode, stage_parts};
 use parking_lot::MutexGuard;
-use proto::{ChunkWrite, ClusterId, CommitSeq, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint, in_place};
+use proto::{ChunkWrite, ClusterId, CommitSeq, ReplicaId, SubTxn, TxnId, TxnOutcome, WriteKind, failpoint, in_place};
 use segment::address::Part;
 use std::sync::Arc;
 use wal::Lsn;
@@ -129,7 +129,7 @@ impl Store {
             false if writes.iter().any(|write| write.kind == WriteKind::Upsert) => {
                 self.add_upserts(txn, sub, seq, writes)
             }
-            false => self.add(txn, sub, seq, writes),
+            false => self.add(txn, sub, seq, writes, Vec::new()),
         }
         .inspect_err(lacks)
     }
@@ -140,7 +140,8 @@ impl Store {
         loop {
             let before = relocations();
             let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
-            match addressed.collect::<Result<Vec<_>>>().and_then(|writes| self.add(txn, sub, seq, writes)) {
+            let identified = writes.iter().filter(|write| names_identities(write)).map(|write| write.chunk).collect();
+            match addressed.collect::<Result<Vec<_>>>().and_then(|writes| self.add(txn, sub, seq, writes, identified)) {
                 Err(StorageError::Conflict(_) | StorageError::OldAddress(_))
                     if lookups < LOOKUPS_MAX && relocations() != before =>
                 {
@@ -152,8 +153,15 @@ impl Store {
         }
     }
 
-    fn add(&self, txn: TxnId, sub: SubTxn, seq: Option<CommitSeq>, writes: Vec<ChunkWrite>) -> Result<()> {
-        let staging = decode(sub, seq, &writes, &self.core.intakes)?;
+    fn add(
+        &self,
+        txn: TxnId,
+        sub: SubTxn,
+        seq: Option<CommitSeq>,
+        writes: Vec<ChunkWrite>,
+        identified: Vec<ReplicaId>,
+    ) -> Result<()> {
+        let staging = Staging { identified, ..decode(sub, seq, &writes, &self.core.intakes)? };
         let probes = probes(&staging)?;
         self.add_decoded(txn, writes, staging, probes)
     }
@@ -310,6 +318,7 @@ impl Core {
                 if let Some(busy) = busy.filter_map(|busy| busy.transpose()).next() {
                     return busy.map(Some);
                 }
+                staging.check_removed_once(state, txn)?;
                 outdated =
                     probes.iter().any(|probe| probe.unsearched(state, &staging.writes[probe.write].1).next().is_some());
                 if outdated { Ok(None) } else { self.keys_busy(state, txn, &mut staging, &probes) }
@@ -428,8 +437,9 @@ impl Core {
 }
 
 pub(super) fn decode(sub: SubTxn, seq: Option<CommitSeq>, writes: &[ChunkWrite], intakes: &Intakes) -> Result<Staging> {
+    let (removals, identified, locks) = Default::default();
     let mut staging =
-        Staging { sub, seq, writes: Vec::new(), removals: Vec::new(), locks: Vec::new(), keeps_keys: false, bytes: 0 };
+        Staging { sub, seq, writes: Vec::new(), removals, identified, locks, keeps_keys: false, bytes: 0 };
     for (index, write) in writes.iter().enumerate() {
         match write.kind {
             WriteKind::Insert => {

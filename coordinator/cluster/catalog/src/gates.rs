@@ -32,6 +32,12 @@ pub enum Gate {
     ExtensionOwners,
     /// The background workers of a database can be stopped.
     StoppedWorkers,
+    /// Nodes read stored decimals, timestamps and arrays in the wider type that their column has got since.
+    WiderColumns,
+    /// A constraint is marked as valid in its place, which needs no lock against writers.
+    ValidationMarks,
+    /// Nodes refuse a transaction's second removal of a row, on which two parts of a WITH that change one table rely.
+    SingleRemovals,
     /// A revert is told from other changes of its table.
     RevertMarks,
     /// Concurrent writes commit as a group, and a commit names its chunks by their ids.
@@ -58,6 +64,9 @@ impl Gate {
             | Gate::BoundBodies
             | Gate::ExtensionOwners
             | Gate::StoppedWorkers
+            | Gate::WiderColumns
+            | Gate::ValidationMarks
+            | Gate::SingleRemovals
             | Gate::RevertMarks
             | Gate::Groups
             | Gate::DirectCopies

@@ -150,7 +150,7 @@ impl Writer {
     /// From now on, a row that a trigger or a function removes cannot be changed by the statement, whose snapshot still shows it.
     pub(crate) fn watch_removals(&mut self, session: &mut Session) {
         if self.remover.is_none() {
-            self.remover = Some(session.nested_removals().begin(vec![Arc::clone(&self.table)]));
+            self.remover = Some(session.nested_removals().begin(Arc::clone(&self.table)));
         }
     }
 
@@ -337,8 +337,13 @@ impl Writer {
     }
 
     /// As `admit`, for updates and deletes.
-    async fn admit_removal(&self, session: &mut Session, rows: Changes) -> Result<Changes> {
+    async fn admit_removal(&self, session: &mut Session, mut rows: Changes) -> Result<Changes> {
         let addresses = |rows: &Changes| rows.addresses.as_ref().map(Addresses::of).transpose();
+        let (is_part, nested) = (session.statement().is_part, session.nested_removals());
+        let with = nested.with_sharing(&self.table).filter(|_| is_part);
+        if let Some(with) = &with {
+            rows = with.leave_changed(rows, self.is_merge)?;
+        }
         let Some(proposed) = addresses(&rows)? else { return self.admit(Some(session), rows).await };
         session.nested_removals().check(&proposed)?;
         let rows = self.admit(Some(session), rows).await?;
@@ -351,11 +356,12 @@ impl Writer {
         }
         if let Some(removed) = addresses(&rows)? {
             // A WITH is a remover too, beside its part.
-            let (own_count, nested) = (1 + usize::from(session.statement().is_part), session.nested_removals());
+            let (own_count, nested) = (1 + usize::from(is_part), session.nested_removals());
             nested.check(&removed)?;
             if nested.removers_count(&self.table) > own_count {
                 nested.note(&removed)?;
             }
+            with.iter().for_each(|with| with.note_changed(&removed));
         }
         Ok(rows)
     }

@@ -68,6 +68,17 @@ fn removals_in_the_log_come_back_after_a_restart() {
 }
 
 #[test]
+fn a_transaction_cannot_remove_a_row_twice() {
+    let (_vfs, store) = new_store();
+    insert(&store, 1, 1, 1, &rows(10)).unwrap();
+    stage_removal(&store, 2, 1, |row| row.number == Some(4)).unwrap();
+    let found = addressed(&store, request(1, 1)).unwrap();
+    let addresses = found.into_iter().map(|(_, at)| at).collect::<Vec<_>>();
+    let refused = store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &addresses)]);
+    assert!(matches!(refused, Err(StorageError::OldAddress(_))), "{refused:?}");
+}
+
+#[test]
 fn a_transaction_sees_its_own_removals_and_can_remove_its_own_rows() {
     let (_vfs, store) = new_store();
     insert(&store, 1, 1, 1, &rows(10)).unwrap();

@@ -361,7 +361,7 @@ impl Generator {
     }
 
     fn with(&mut self, table: Table) -> Statement {
-        // Two parts cannot change the same table, not even through a cascade.
+        // The parts change different tables, even through a cascade, because PostgreSQL may run them in another order.
         let (table, other) = match self.case.tables[..] {
             [first, second] if second != Table::Cascading => {
                 self.dice.pick(&[(first, second), (first, second), (first, second), (second, first)])

@@ -158,6 +158,10 @@ pub struct Met {
 }
 
 impl Met {
+    pub fn contains(&self, (chunk, part, row): (i64, i64, i64)) -> bool {
+        self.parts.get(&(chunk, part)).is_some_and(|rows| rows.contains(row))
+    }
+
     /// The positions of the addresses met for the first time.
     pub fn first(&mut self, addresses: &Addresses) -> UInt32Array {
         let is_new = |index: &u32| {

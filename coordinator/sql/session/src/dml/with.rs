@@ -1,11 +1,13 @@
 //! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
 //! with the rows of those before it. All read the data as it was when the statement began. If one loses a race, all run again.
+//! A row that one part has changed is left alone by the later ones (`write::NestedRemovals`).
 
 use crate::query;
 use crate::renewal::Renewal;
 use crate::session::Session;
 use crate::state::{Start, WithParts};
 use binder::{Environment, Part, Variables, bind_parts};
+use catalog::Gate;
 use cluster::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
@@ -93,7 +95,10 @@ pub async fn prepare(
     let outer = std::mem::replace(&mut session.nesting.parts, WithParts::planning());
     let parts = planned(session, &bound, variables.is_empty()).await;
     session.nesting.parts = outer;
-    check_apart(&bound)?;
+    if change_one_table(&bound) {
+        let what = "changing the rows of one table in two parts of a WITH";
+        session.txn.catalog().await.require(Gate::SingleRemovals, what)?;
+    }
     Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables), renewal: Renewal::default() })
 }
 
@@ -120,9 +125,8 @@ async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> 
     Ok(parts)
 }
 
-/// # Errors
-/// `0A000` when two parts change rows of the same table: which of them wins would be open.
-fn check_apart(bound: &[Part]) -> Result<()> {
+/// Whether two parts update or delete rows of the same table.
+fn change_one_table(bound: &[Part]) -> bool {
     let mut changed = Vec::new();
     for part in bound {
         let Part::Write(bound) = part else { continue };
@@ -132,12 +136,11 @@ fn check_apart(bound: &[Part]) -> Result<()> {
             tree::Action::Change(_) | tree::Action::Merge(_) => true,
         };
         if changes && changed.contains(&table) {
-            return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table")
-                .hint("Use two statements in one transaction."));
+            return true;
         }
         changed.extend(changes.then_some(table));
     }
-    Ok(())
+    false
 }
 
 /// # Errors
@@ -219,9 +222,9 @@ async fn renewed(
 }
 
 async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
-    // The triggers of one part may change rows that a later one still sees.
+    // One part, or its triggers, may change rows that a later one still sees.
     let tables = plan.writes().map(|part| Arc::clone(&part.target().table)).collect();
-    let _remover = session.txn.block.effects.nested_removals.begin(tables);
+    let _remover = session.txn.block.effects.nested_removals.begin_parts(tables);
     for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
         let outcome = run_one(session, part, params).await?;
         let (schema, context, mut rows) = (schema_of(columns), session.txn.times()?, session.txn.spool());

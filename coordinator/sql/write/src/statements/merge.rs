@@ -4,6 +4,7 @@
 use crate::assign::{RowCoercion, internal};
 use crate::context::{QueryPlan, Session, View};
 use crate::event::{Changes, Event, Writing};
+use crate::nested_removals::merged_twice;
 use crate::statements::new_row::updated;
 use crate::target::Target;
 use crate::writer::Writer;
@@ -15,7 +16,7 @@ use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use gateway::ingest::{Addresses, Met};
 use planner::{PlanNode, Title};
-use proto::{Error, Result, SqlState, boxed};
+use proto::{Error, Result, boxed};
 use std::sync::Arc;
 use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, JoinKind, Merge, MergeAction, Test, Volatility};
 use types::PgType;
@@ -149,9 +150,7 @@ impl MergePlan {
         if writing != Writing::Insert {
             let mut addresses = Addresses::of(&chosen)?;
             if met.first(&addresses).len() < chosen.num_rows() {
-                let hint = "Ensure that not more than one source row matches any one target row.";
-                let text = "MERGE command cannot affect row a second time";
-                return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+                return Err(merged_twice());
             }
             let (old, time) = old.split_at(self.old_columns.len());
             if let Some(time) = time.first() {

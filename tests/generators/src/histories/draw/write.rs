@@ -100,8 +100,31 @@ impl Draw<'_> {
                 "WITH w AS ({sql} RETURNING a.id) SELECT w.id, b.tag FROM w LEFT JOIN {} b USING (id)",
                 table.name
             ),
-            1..6 => sql + &optional(format!(" RETURNING a.id, {returned}")),
+            // PostgreSQL runs the parts in the order in which the query reads them.
+            1..3 => format!(
+                "WITH w AS ({sql} RETURNING a.id), x AS ({} RETURNING a.id) SELECT 1, id FROM w UNION ALL SELECT 2, id FROM x",
+                self.later_part(table, &target, &visible, &scope.without_subqueries())
+            ),
+            3..8 => sql + &optional(format!(" RETURNING a.id, {returned}")),
             _ => sql,
+        }
+    }
+
+    /// A write that is likely to meet the rows of an earlier part of its WITH.
+    fn later_part(&self, table: &Table, target: &str, visible: &Table, scope: &Scope) -> String {
+        let rows = if self.shape.percent(50) {
+            format!(" WHERE {}", self.by_key(table))
+        } else {
+            self.some_rows(table, scope)
+        };
+        match self.shape.below(3) {
+            0 if !table.key.is_empty() => {
+                let columns = self.inserted_columns(visible);
+                let rows = self.rows(table, &columns, 80, Values::Constants);
+                format!("INSERT INTO {target} ({}) {rows} ON CONFLICT {}", names(&columns), self.on_conflict(visible))
+            }
+            1 => self.delete(table, &format!("{target}{rows}")),
+            _ => format!("UPDATE {target} SET {}{rows}", self.assignments(visible, scope, 0)),
         }
     }
 

@@ -5,10 +5,11 @@
 //! the nodes, which need no join.
 //!
 //! DO UPDATE locks the rows that it meets and leaves as they are. DO NOTHING locks none, but waits for their removers (`occupied`).
-//! Without a named key, it also looks at the keys that single `partitions` have.
+//! Without a named key, it also looks at the keys that single `partitions` have. `earlier_parts` of a WITH may have taken or freed a key.
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again.
 
+mod earlier_parts;
 mod join;
 mod occupied;
 mod partitions;
@@ -56,8 +57,8 @@ pub(crate) const VALUES_FEW: usize = 16;
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
-    /// For DO NOTHING: the same queries with the addresses of the rows. A scan for addresses holds up seals, so these run only for
-    /// incoming rows that have met one.
+    /// For DO NOTHING and for a part of a WITH: the same queries with only the addresses of the rows. A scan for addresses holds up
+    /// seals, so DO NOTHING runs these only for incoming rows that have met one.
     locators: Vec<QueryPlan>,
     /// The query that finds the rows as they are for policies and views, before a WHERE or SET reads them. It has the columns of
     /// `screen`.
@@ -142,8 +143,8 @@ impl Conflict {
         }
         let (mut arbiters, mut locators, mut guard, mut screen) = (Vec::new(), Vec::new(), None, None);
         for key in table.keys.iter().filter(|key| conflict.arbiters.contains(&key.oid)) {
-            if update.is_none() {
-                let query = Arc::new(sides.join(key, [&values[..], &address].concat())?);
+            if update.is_none() || session.statement().is_part {
+                let query = Arc::new(sides.join(key, [&values[..1], &address].concat())?);
                 locators.push(session.prepare(query, &own).await?);
             }
             if let Some(values) = guarded.take() {
@@ -381,14 +382,25 @@ impl Upsert<'_> {
 
     /// What a query of the key finds for these of the incoming rows.
     async fn found(&self, session: &mut Session, rows: &Spool, key: &KeyDef, query: &QueryPlan) -> Result<RowStream> {
+        // A trigger or an earlier part of a WITH may have freed or taken a key. The expressions of DO UPDATE must not see their writes.
+        let is_pinned = self.conflict.reads_tables || self.conflict.updates && session.statement().is_part;
+        let view = if is_pinned { View::Statement } else { View::OwnWrites };
+        self.found_in(session, rows, key, query, view).await
+    }
+
+    async fn found_in(
+        &self,
+        session: &mut Session,
+        rows: &Spool,
+        key: &KeyDef,
+        query: &QueryPlan,
+        view: View,
+    ) -> Result<RowStream> {
         if rows.is_empty() {
             return Ok(rows.batches().into_stream());
         }
         let catalog = session.catalog().await;
         let own = self.relations(&catalog, rows, key).await?;
-        // A trigger or an earlier part of a WITH may have freed or taken a key. The expressions of DO UPDATE must not see their writes.
-        let is_pinned = self.conflict.reads_tables || self.conflict.updates && session.statement().is_part;
-        let view = if is_pinned { View::Statement } else { View::OwnWrites };
         session.query(query, self.params, &own, view).await
     }
 

@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
 use arrow::row::{RowConverter, SortField};
 use gateway::ingest::RowSet;
-use proto::Result;
+use proto::{Error, Result, SqlState};
 use resources::Spool;
 use resources::spool::Reader;
 use std::ops::Range;
@@ -54,6 +54,11 @@ impl Repeats {
     pub fn claim(&mut self, row: usize) {
         self.taken.insert(self.firsts[row]);
     }
+}
+
+pub(super) fn updated_twice() -> Error {
+    Error::new(SqlState::CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time")
+        .hint("Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
 }
 
 async fn pairs(incoming: &Spool, places: &[usize]) -> Result<Spool> {

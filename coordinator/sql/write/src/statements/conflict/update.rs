@@ -1,7 +1,7 @@
 //! DO UPDATE. What the join has found is sorted by the numbers of the incoming rows, and both are then read side by side.
 
-use super::repeats::{ByNumber, Repeats};
-use super::{Upsert, addresses, filtered};
+use super::repeats::{ByNumber, Repeats, updated_twice};
+use super::{Upsert, addresses, earlier_parts, filtered};
 use crate::assign::{RowCoercion, carried, internal, taken};
 use crate::context::{QueryPlan, Session};
 use crate::event::{Changes, Progress, Writing};
@@ -15,7 +15,7 @@ use catalog::row_security::Clause;
 use definitions::policy::PolicyCommand;
 use definitions::{KeyDef, TableDef};
 use gateway::ingest::{Addresses, Met, RowSet};
-use proto::{Error, Result, SqlState, WriteKind};
+use proto::{Error, Result, WriteKind};
 use resources::Spool;
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,15 +28,17 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, writer: &mut
     let Upsert { conflict, target, incoming, .. } = upsert;
     let [(key, query), ..] = &conflict.arbiters[..] else { return Err(Error::internal("DO UPDATE has an arbiter")) };
     writer.begin(session, target, std::slice::from_ref(&conflict.event)).await?;
+    let mut left = Box::pin(earlier_parts::may_update(session, upsert)).await?;
     if let Some(guard) = &conflict.guard {
-        Box::pin(permitted(session, upsert, key, guard)).await?;
+        Box::pin(permitted(session, upsert, &left, key, guard)).await?;
     }
     if let Some(screen) = &conflict.screen {
-        let found = Box::pin(permitted(session, upsert, key, screen)).await?;
+        let found = Box::pin(permitted(session, upsert, &left, key, screen)).await?;
         writer.skipped = Box::pin(lock_skipped(session, &target.table, &found)).await?;
     }
-    let left =
-        if writer.skipped.is_empty() { incoming.clone() } else { filtered(incoming, &writer.skipped, false).await? };
+    if !writer.skipped.is_empty() {
+        left = filtered(&left, &writer.skipped, false).await?;
+    }
     let found = incoming.new_empty().filled(upsert.found(session, &left, key, query).await?).await?;
     drop(left);
     if conflict.screen.is_none() && !conflict.always_writes {
@@ -61,16 +63,22 @@ pub(super) async fn run(session: &mut Session, upsert: &Upsert<'_>, writer: &mut
     Ok(())
 }
 
-/// What the guard or the screen finds, once the policies and views have passed the rows for which its condition holds.
+/// What the guard or the screen finds for these incoming `rows`, once the policies and views have passed the rows for which its condition holds.
 ///
 /// # Errors
 /// `42501` for a row that the role may not update, `55000` for one that a view hides.
-async fn permitted(session: &mut Session, upsert: &Upsert<'_>, key: &KeyDef, query: &QueryPlan) -> Result<Spool> {
+async fn permitted(
+    session: &mut Session,
+    upsert: &Upsert<'_>,
+    rows: &Spool,
+    key: &KeyDef,
+    query: &QueryPlan,
+) -> Result<Spool> {
     let target = upsert.target;
     let mut checks = RowChecks::of_policies(session, target, PolicyCommand::Update, Clause::Using).await?;
     checks.add_visible(session, target, &upsert.conflict.visible).await?;
     let coercion = RowCoercion::new(&target.table, session.times()?);
-    let found = upsert.found(session, &upsert.incoming, key, query).await?;
+    let found = upsert.found(session, rows, key, query).await?;
     let found = upsert.incoming.new_empty().filled(found).await?;
     let mut portions = found.portions();
     while let Some(batch) = portions.next().await? {
@@ -127,10 +135,7 @@ impl Choice {
         let mut choice = Choice::default();
         for (row, number) in rows.enumerate() {
             if keys.is_taken(row) {
-                let text = "ON CONFLICT DO UPDATE command cannot affect row a second time";
-                let hint = "Ensure that no rows proposed for insertion within the same command have duplicate \
-                            constrained values.";
-                return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+                return Err(updated_twice());
             }
             match met.binary_search(&number).ok().zip(applies) {
                 None if skipped.contains(number) => continue,
