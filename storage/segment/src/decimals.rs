@@ -5,12 +5,14 @@ use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BinaryViewArray, Decimal64Array, Decimal128Array, ListArray,
     PrimitiveArray,
 };
-use arrow::datatypes::{DataType, Decimal64Type, Decimal128Type};
+use arrow::datatypes::{DataType, Decimal64Type, Decimal128Type, TimeUnit, TimestampMicrosecondType};
 use std::sync::Arc;
 
 /// Digits that an INT64 has room for.
 const NARROW_DIGITS: u8 = 18;
 const DIGITS_MAX: u8 = 38;
+/// The formats up to 3 stored a `numeric` without limits so. The zeros at the end are not those of its values.
+const FORMER_NUMERIC: DataType = DataType::Decimal128(DIGITS_MAX, 16);
 
 /// As decimals, with the word for how they are kept; `None` when decimals would lose something.
 pub fn of_numerics(values: &BinaryViewArray) -> Option<(ArrayRef, String)> {
@@ -87,10 +89,14 @@ fn numerics<T: ArrowPrimitiveType<Native: Into<i128>>>(
     Arc::new(if trimmed { numeric_bytes::trimmed(&numerics) } else { numerics })
 }
 
-/// Arrow's cast, and that of decimals to the `numeric` that their column has become since they were written.
+/// Stored values in the type that their column has got since they were written.
 pub fn cast(array: &ArrayRef, wanted: &DataType) -> Result<ArrayRef> {
     Ok(match (array.data_type(), wanted) {
-        (DataType::Decimal128(..), DataType::BinaryView) => to_numerics(array, true),
+        (stored @ DataType::Decimal128(..), DataType::BinaryView) => to_numerics(array, *stored == FORMER_NUMERIC),
+        // Arrow's cast would go through dates, which do not reach to the infinities.
+        (DataType::Timestamp(TimeUnit::Microsecond, _), DataType::Timestamp(TimeUnit::Microsecond, zone)) => {
+            Arc::new(array.as_primitive::<TimestampMicrosecondType>().clone().with_timezone_opt(zone.clone()))
+        }
         (DataType::List(from), DataType::List(to)) if from.data_type() != to.data_type() => {
             let list = array.as_list::<i32>();
             let values = cast(list.values(), to.data_type())?;
@@ -136,6 +142,21 @@ mod tests {
     fn what_no_decimal_equals_stays_bytes() {
         let nan: BinaryViewArray = [Some([numeric_bytes::NAN, 0, 0])].into_iter().collect();
         assert_eq!(kept(&nan), None);
+    }
+
+    #[test]
+    fn decimals_keep_their_places_in_a_column_that_has_lost_its_limits() {
+        let old: ArrayRef = Arc::new(Decimal128Array::from(vec![150]).with_precision_and_scale(8, 2).unwrap());
+        assert_eq!(cast(&old, &DataType::BinaryView).unwrap().as_binary_view(), &column(&[Some((150, 2))]));
+    }
+
+    #[test]
+    fn infinite_timestamps_survive_a_change_of_their_kind() {
+        let local = PrimitiveArray::<TimestampMicrosecondType>::from(vec![Some(i64::MIN), None, Some(i64::MAX)]);
+        let zoned: ArrayRef = Arc::new(local.clone().with_timezone("UTC"));
+        let local: ArrayRef = Arc::new(local);
+        assert_eq!(&cast(&local, zoned.data_type()).unwrap(), &zoned);
+        assert_eq!(&cast(&zoned, local.data_type()).unwrap(), &local);
     }
 
     #[test]

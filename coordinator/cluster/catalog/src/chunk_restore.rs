@@ -10,7 +10,6 @@ use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, TableDef};
 use proto::{ChunkId, Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
-use types::PgType;
 
 /// The plan for one table, or for the partials of one aggregate. Its steps go back in time.
 pub struct ChunkRestore {
@@ -339,7 +338,7 @@ fn check_columns(then: &CatalogState, today: &CatalogState, table: TableId) -> R
         let replaces_another = former.column(&new.name).is_some_and(|old| now.column_by_id(old.id).is_none());
         let (what, hint) = match former.column_by_id(new.id) {
             _ if replaces_another => ("redefined", convert),
-            Some(old) if is_converted(new) || !holds(&new.ty, &old.ty) => ("redefined", convert),
+            Some(old) if is_converted(new) || !new.ty.holds(&old.ty) => ("redefined", convert),
             None if is_converted(new) => (
                 "added and filled",
                 "If you can do without its values, drop the column, restore the chunks, and add it again.",
@@ -351,17 +350,4 @@ fn check_columns(then: &CatalogState, today: &CatalogState, table: TableId) -> R
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text).hint(hint));
     }
     Ok(())
-}
-
-/// Whether a stored value of the `old` type means the same in the `new` one.
-fn holds(new: &PgType, old: &PgType) -> bool {
-    match (new, old) {
-        (PgType::Enum(new), PgType::Enum(old)) => {
-            new.oid == old.oid && old.labels.iter().all(|label| new.labels.contains(label))
-        }
-        (PgType::Array(new), PgType::Array(old)) => holds(new, old),
-        (PgType::Text | PgType::Varchar(None), PgType::Text | PgType::Varchar(_)) => true,
-        (PgType::Varchar(Some(new)), PgType::Varchar(Some(old))) => new >= old,
-        _ => new.unlimited() == old.unlimited(),
-    }
 }

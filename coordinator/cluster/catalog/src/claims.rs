@@ -228,7 +228,9 @@ impl Claims {
                 self.claim(Routine(trigger.function), Use, &[]);
                 self.expressions(&trigger.condition);
             }
-            C::SetDisabledKeys { table, .. } => self.claim(Relation(*table), Amend, &[Definition]),
+            C::SetDisabledKeys { table, .. } | C::MarkValid { table, .. } => {
+                self.claim(Relation(*table), Amend, &[Definition])
+            }
             C::PutPolicy { table, policy } => {
                 self.claim(Relation(*table), Redefine, &[Definition]);
                 self.expressions(policy.conditions());

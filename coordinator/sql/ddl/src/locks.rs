@@ -157,10 +157,9 @@ fn of_command(command: &AlterTableCmd) -> Mode {
     match command {
         AlterTableCmd::RelOptions { .. }
         | AlterTableCmd::Storage { .. }
+        | AlterTableCmd::ValidateConstraint(_)
         | AlterTableCmd::AlterColumn { change: ColumnChange::Storage, .. } => Mode::ShareUpdateExclusive,
-        // PostgreSQL lets writers go on during VALIDATE CONSTRAINT, but here the check of the rows keeps them out.
-        AlterTableCmd::ValidateConstraint(_)
-        | AlterTableCmd::AddConstraint(Constraint { kind: ConstrType::Foreign(_), .. })
+        AlterTableCmd::AddConstraint(Constraint { kind: ConstrType::Foreign(_), .. })
         | AlterTableCmd::EnableTrig { .. } => Mode::ShareRowExclusive,
         _ => Mode::AccessExclusive,
     }
@@ -168,8 +167,8 @@ fn of_command(command: &AlterTableCmd) -> Mode {
 
 fn of_index(create: &IndexStmt) -> Vec<(Target, Mode)> {
     let mode = match (create.unique, create.concurrently) {
-        (true, _) => Mode::ShareRowExclusive,
-        (false, true) => Mode::ShareUpdateExclusive,
+        (_, true) => Mode::ShareUpdateExclusive,
+        (true, false) => Mode::ShareRowExclusive,
         (false, false) => Mode::Share,
     };
     vec![(Target::Relation(create.table.schema_and_name()), mode)]

@@ -4,7 +4,7 @@
 use crate::expr::compared_type;
 use crate::scope::{Clause, Level, Role};
 use crate::{Binder, BoundQuery, Environment};
-use proto::{ColumnId, Error, Result, TableId};
+use proto::{ColumnId, Error, Lsn, Result, TableId};
 use std::collections::HashMap;
 use tree::{
     Body, Column, Comparison, Expr, ExprKind, FromEntry, FromItem, Grouping, Query, RelationName, Rows, Select, Stored,
@@ -23,7 +23,11 @@ pub enum Violation {
     /// A text has more characters than this.
     Longer(ColumnId, u32),
     /// Two rows have the same values in these columns, none of them NULL.
-    Duplicate(Vec<ColumnId>),
+    Duplicate {
+        columns: Vec<ColumnId>,
+        /// Only the values of rows that were written after this position count.
+        since: Option<Lsn>,
+    },
     /// None of the columns is NULL, and no row of the other table has their values in its `referenced` columns.
     Dangling {
         columns: Vec<ColumnId>,
@@ -89,7 +93,7 @@ fn none_is_null(values: &[Expr]) -> Expr {
 
 impl Binder<'_> {
     fn violation(&mut self, table: TableId, violation: &Violation) -> Result<Query> {
-        let (mut select, row) = self.all_rows(table)?;
+        let (mut select, row) = self.all_rows(table, None)?;
         let mut shown = vec![Expr::constant(PgType::Text, "")];
         select.filter = Some(match violation {
             Violation::Row => Expr::boolean(true),
@@ -102,25 +106,33 @@ impl Binder<'_> {
                 let length = self.call_by_name("char_length", vec![row.read(*column)?])?;
                 self.compare(length, Comparison::Gt, Expr::integer(PgType::Int8, (*longest).into()))?
             }
-            Violation::Duplicate(columns) => {
+            Violation::Duplicate { columns, since } => {
                 let values = row.read_all(columns)?;
                 shown = self.repeated(&mut select, values.clone())?;
-                none_is_null(&values)
+                let written =
+                    since.map(|since| self.is_referenced(&values, table, Some(since), columns)).transpose()?;
+                Expr::all([none_is_null(&values)].into_iter().chain(written).collect())
             }
             Violation::Dangling { columns, references, referenced } => {
                 shown = row.read_all(columns)?;
-                Expr::all(vec![none_is_null(&shown), self.is_referenced(&shown, *references, referenced)?.negated()])
+                Expr::all(vec![
+                    none_is_null(&shown),
+                    self.is_referenced(&shown, *references, None, referenced)?.negated(),
+                ])
             }
         });
         let texts = shown.into_iter().map(|value| self.cast(value, &PgType::Text)).collect::<Result<_>>()?;
         Ok(self.selecting(select, texts))
     }
 
-    fn all_rows(&mut self, table: TableId) -> Result<(Select, Columns)> {
-        let (name, catalog) = (RelationName::unchecked(table), self.environment.catalog);
-        let (Some(relation), Some(StoredRelation::Id { columns: ids, .. })) =
-            (catalog.relation(&name)?, catalog.stored_relation(&name))
-        else {
+    /// The rows of the table, or those that were added or removed `since` a position.
+    fn all_rows(&mut self, table: TableId, since: Option<Lsn>) -> Result<(Select, Columns)> {
+        let (mut name, catalog) = (RelationName::unchecked(table), self.environment.catalog);
+        let stored = catalog.stored_relation(&name);
+        if let Some(since) = since {
+            name = RelationName::Changes { table: Box::new(name), since: since.to_string() };
+        }
+        let (Some(relation), Some(StoredRelation::Id { columns: ids, .. })) = (catalog.relation(&name)?, stored) else {
             return Err(Error::internal(format!("table {table} is gone")));
         };
         let columns = relation.columns.into_iter().map(|column| self.new_column(column.name, column.ty, Role::Input));
@@ -142,10 +154,16 @@ impl Binder<'_> {
         Ok(shown)
     }
 
-    /// Whether a row of the table has these values in these columns.
-    fn is_referenced(&mut self, values: &[Expr], table: TableId, columns: &[ColumnId]) -> Result<Expr> {
+    /// Whether one of [`Binder::all_rows`] has these values in these columns.
+    fn is_referenced(
+        &mut self,
+        values: &[Expr],
+        table: TableId,
+        since: Option<Lsn>,
+        columns: &[ColumnId],
+    ) -> Result<Expr> {
         let query = self.in_level(Level::default(), |binder| {
-            let (mut select, row) = binder.all_rows(table)?;
+            let (mut select, row) = binder.all_rows(table, since)?;
             let pairs = row.read_all(columns)?.into_iter().zip(values);
             let equal = pairs.map(|(theirs, own)| {
                 let own = as_key(own.clone(), &theirs.ty);

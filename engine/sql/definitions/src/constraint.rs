@@ -117,6 +117,16 @@ impl TableDef {
         self.constraints().find(|constraint| constraint.name() == name)
     }
 
+    /// Takes `NOT VALID` from the check or the foreign key with this oid.
+    pub fn mark_valid(&mut self, oid: u32) {
+        for check in &mut self.checks {
+            check.is_unvalidated &= check.oid != oid;
+        }
+        for key in &mut self.foreign_keys {
+            key.is_unvalidated &= key.oid != oid;
+        }
+    }
+
     /// Unlike [`TableDef::primary_key`], it also finds a deferrable one, which does not always identify a row.
     pub fn primary_columns(&self) -> Option<Vec<ColumnId>> {
         self.constraints().find(|own| own.key_kind() == Some(KeyKind::Primary))?.key_columns()

@@ -85,6 +85,7 @@ impl CatalogState {
                 self.edit_table(*table)?.disabled_keys = keys.iter().copied().collect();
                 Ok(())
             }
+            C::MarkValid { table, constraint } => self.edit_table(*table).map(|own| own.mark_valid(*constraint)),
             C::DropCheck { table, check } => {
                 self.edit_table(*table)?.checks.retain(|other| other.name != *check);
                 Ok(())

@@ -470,6 +470,11 @@ pub enum CatalogChange {
     },
     /// Changes nothing. A single replica has the rows that this commit may have inserted into the table and deleted again.
     MarkTransientRows(TableId),
+    /// All rows keep the check or the foreign key with this oid.
+    MarkValid {
+        table: TableId,
+        constraint: u32,
+    },
 }
 
 /// How a stream is to read the rows that a commit has added to a table and removed from it.

@@ -329,6 +329,7 @@ impl CatalogState {
             | C::AddTrigger { table, .. }
             | C::DropTrigger { table, .. }
             | C::SetDisabledKeys { table, .. }
+            | C::MarkValid { table, .. }
                 if self.table_by_id(*table).is_some() =>
             {
                 self.update_ancestors(*table)

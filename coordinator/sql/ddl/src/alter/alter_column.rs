@@ -84,7 +84,10 @@ pub async fn add_column(
     crate::constraint::any_kind::add_deferrable_keys(session, table.id, &ast.constraints).await?;
     for wanted in foreign_keys::among(&ast.constraints) {
         let key = foreign_keys::resolved(session, &with_column, wanted).await?;
-        foreign_keys::check_rows(session, &with_column, &key).await?;
+        // A NULL refers to nothing.
+        if filling != Filling::None {
+            foreign_keys::check_rows(session, &with_column, &key).await?;
+        }
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
     for wanted in checks::of_column(&ast.constraints) {

@@ -5,7 +5,7 @@ use super::table_options;
 use super::type_change::{TypeChange, change_types};
 use crate::caller::Name;
 use crate::column::collation::Declared;
-use crate::constraint::any_kind::{add_constraint, renamed_part, validate_constraint};
+use crate::constraint::any_kind::{add_constraint, renamed_part, validate_beside_writers};
 use crate::constraint::{foreign_keys, not_null};
 use crate::errors::{undefined_object, wrong_object};
 use crate::lookup::{check_exist, check_has_index, column_of, owned, role_name, skip_or};
@@ -171,7 +171,7 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, command: &AlterT
         }
         AlterTableCmd::ValidateConstraint(name) => match table.constraint(&name.folded()) {
             Some(constraint) if !constraint.has_index() => {
-                validate_constraint(session, table, constraint).await?;
+                validate_beside_writers(session, table, constraint).await?;
                 partition::mark_validated(session, table, constraint.oid()).await
             }
             _ => Err(no_constraint(table, &name.folded())),

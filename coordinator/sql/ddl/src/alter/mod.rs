@@ -7,3 +7,4 @@ pub mod identity;
 pub mod materialized_columns;
 pub mod table_options;
 pub mod type_change;
+mod type_effect;

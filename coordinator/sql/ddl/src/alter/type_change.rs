@@ -1,6 +1,7 @@
-//! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
+//! `ALTER COLUMN … TYPE`. The rows are written again, unless `type_effect` finds that their values stay as they are.
 
 use super::identity;
+use super::type_effect::{self, Effect};
 use crate::column::collation::{self, Declared};
 use crate::column::column_domain::{self, Values};
 use crate::constraint::any_kind::validate_constraint;
@@ -9,13 +10,13 @@ use crate::definition::{bind, of_table};
 use crate::errors::{invalid_value, not_allowed};
 use crate::lookup::with_partitions;
 use crate::type_names::usable_type;
-use crate::{Context, partition, validation};
-use binder::{Definition, Violation};
+use crate::{Context, partition};
+use binder::Definition;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::locks::Mode;
-use definitions::{ColumnDef, ColumnSource, Constraint, KeyDef, TableDef};
+use definitions::{ColumnDef, ColumnSource, Constraint, IndexItem, KeyDef, TableDef};
 use pgcatalog::deparse::text_to_rebind;
-use proto::{Error, Result, SqlState};
+use proto::{ColumnId, Error, Result, SqlState};
 use syntax::ast::{self, SeqOptElem};
 use tree::signatures::cast_context;
 use tree::{Coercion, DomainRef, Expr, ExprKind, Stored, StoredColumn};
@@ -29,6 +30,8 @@ pub struct TypeChange<'a> {
     collation: Option<Collation>,
     /// The new value, unless it is the old one.
     using: Option<Stored>,
+    /// The worst is assumed until the rows have been looked at.
+    effect: Effect,
 }
 
 impl<'a> TypeChange<'a> {
@@ -44,7 +47,7 @@ impl<'a> TypeChange<'a> {
         let catalog = session.catalog().await;
         let (ty, domain) = usable_type(session, &catalog, wanted.0)?;
         let collation = collation::declared(session, &catalog, wanted, &ty)?;
-        let mut change = TypeChange { column, ty, domain, collation, using: None };
+        let mut change = TypeChange { column, ty, domain, collation, using: None, effect: Effect::NewValues };
         if let Some(using) = using {
             let definition = Definition::Transform { column: &column.name, ty: &change.ty };
             let using = bind(session, of_table(table), using, definition).await?;
@@ -58,6 +61,11 @@ impl<'a> TypeChange<'a> {
             }
         }
         Ok(change)
+    }
+
+    /// Whether the nodes get the same bytes as before, so that all which was computed from them stays right.
+    fn keeps_bytes(&self) -> bool {
+        self.effect == Effect::Nothing && self.ty.arrow() == self.column.ty.arrow()
     }
 
     /// The column's value in the new type.
@@ -117,18 +125,21 @@ async fn change_base_types(
     if changes.is_empty() {
         return Ok(());
     }
-    for (at, TypeChange { column, ty, using, .. }) in changes.iter().enumerate() {
+    session.exclude_writers(table, Mode::AccessExclusive).await?;
+    for change in &mut changes {
+        change.effect = type_effect::of(session, table, change.column, &change.ty, change.using.as_ref()).await?;
+    }
+    for (at, change @ TypeChange { column, ty, using, .. }) in changes.iter().enumerate() {
         if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
             return Err(not_allowed(format!("cannot alter type of column \"{}\" twice", column.name))
                 .hint("Use one ALTER TABLE for each change of the type."));
         }
         check_cast(column, ty, using.is_some())?;
-        check_column(table, column, ty)?;
+        check_column(table, change)?;
         for table in &tree {
             check_readers(&*session.catalog().await, table, column)?;
         }
     }
-    session.exclude_writers(table, Mode::AccessExclusive).await?;
     // Their expressions may get other types and values.
     for table in &tree {
         for key in computed_keys(table, &changes) {
@@ -145,10 +156,12 @@ async fn change_base_types(
     Ok(())
 }
 
-/// The keys that read a column which changes, and are computed before or after that.
+/// The keys that are computed before or after the changes, and whose stored values may not be right any more.
 fn computed_keys<'a>(table: &'a TableDef, changes: &[TypeChange<'_>]) -> Vec<&'a KeyDef> {
     let is_affected = |key: &KeyDef, change: &TypeChange<'_>| {
+        let expressions = key.computed.iter().flat_map(|own| own.expressions().chain(&own.condition));
         key.reads(change.column.id)
+            && (!change.keeps_bytes() || any_reads(expressions, change.column.id))
             && (key.computed.is_some() || key.has_equal_nulls || change.ty.key_column().is_some())
     };
     table.keys.iter().filter(|key| changes.iter().any(|change| is_affected(key, change))).collect()
@@ -172,7 +185,7 @@ async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[Ty
         computed_key::add(session, table, index).await?;
     }
     for change in changes {
-        check_constraints(session, table, change.column).await?;
+        check_constraints(session, table, change).await?;
     }
     Ok(())
 }
@@ -180,9 +193,9 @@ async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[Ty
 /// Stores the new types, and rewrites the rows if their values change.
 async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let mut alterations = Vec::new();
-    let (has_rows, mut rewrites) = (session.catalog().await.has_chunks(table.id), false);
-    for TypeChange { column, ty, collation, using, .. } in changes {
-        rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
+    let has_rows = session.catalog().await.has_chunks(table.id);
+    let rewrites = has_rows && changes.iter().any(|change| change.effect == Effect::NewValues);
+    for TypeChange { column, ty, collation, .. } in changes {
         let alteration =
             ColumnAlteration { ty: Some(ty.clone()), collation: *collation, ..ColumnAlteration::default() };
         alterations.push(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration });
@@ -288,7 +301,8 @@ fn check_cast(column: &ColumnDef, ty: &PgType, has_using: bool) -> Result<()> {
 }
 
 /// What the table itself does with the column.
-fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()> {
+fn check_column(table: &TableDef, change: &TypeChange<'_>) -> Result<()> {
+    let TypeChange { column, ty, .. } = change;
     let is_time = |ty: &PgType| matches!(ty.unlimited(), PgType::Timestamp | PgType::Timestamptz);
     if matches!(column.source, ColumnSource::Identity { .. }) && !ty.is_integer() {
         return Err(invalid_value("identity column type must be smallint, integer, or bigint"));
@@ -306,7 +320,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
     let partitioning = hypertable.dimension_kind_of(column.id);
-    if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) {
+    if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) && !change.keeps_bytes() {
         return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (ty.is_integer() && column.ty.is_integer()) || (is_time(ty) && is_time(&column.ty));
@@ -345,30 +359,29 @@ fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -
     }
 }
 
-/// Whether the stored values are those of the new type, too: texts that are not too long for it.
-async fn stays(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<bool> {
-    if !matches!(column.ty, PgType::Text | PgType::Varchar(_)) {
-        return Ok(column.ty == *ty);
-    }
-    match (ty, &column.ty) {
-        (PgType::Text | PgType::Varchar(None), _) => Ok(true),
-        (PgType::Varchar(Some(longest)), PgType::Varchar(Some(before))) if longest >= before => Ok(true),
-        (PgType::Varchar(Some(longest)), _) => {
-            Ok(validation::find(session, table, Violation::Longer(column.id, *longest)).await?.is_none())
-        }
-        _ => Ok(false),
-    }
-}
-
-/// Holds all that is said about the column against its new values.
-async fn check_constraints(session: &mut dyn Context, before: &TableDef, column: &ColumnDef) -> Result<()> {
-    let catalog = session.catalog().await;
+/// Holds all that is said about the column against its new values. As in PostgreSQL, a check is run again even if the values
+/// stay, because it was bound anew.
+async fn check_constraints(session: &mut dyn Context, before: &TableDef, change: &TypeChange<'_>) -> Result<()> {
+    let (catalog, column) = (session.catalog().await, change.column.id);
     let table = catalog.table_by_id(before.id).ok_or_else(|| Error::internal("the table was there"))?;
-    let mut reading = table.constraints().filter(|constraint| constraint.reads(column.id)).collect::<Vec<_>>();
-    // Foreign keys are checked below, together with those that refer to the column.
-    reading.retain(|constraint| !matches!(constraint, Constraint::ForeignKey(_)) && constraint.is_validated());
-    for constraint in reading {
+    let keeps_equality = change.effect == Effect::Nothing;
+    let may_fail = |constraint: &Constraint<'_>| match constraint {
+        Constraint::Check(check) => !check.is_unvalidated,
+        Constraint::Key(_) => !keeps_equality,
+        Constraint::Exclusion(index) => {
+            let expressions = index.items.iter().filter_map(IndexItem::expression).chain(&index.condition);
+            !keeps_equality || any_reads(expressions, column)
+        }
+        // They are checked below, together with those that refer to the column.
+        Constraint::ForeignKey(_) => false,
+    };
+    let doubtful = table.constraints().filter(|own| own.reads(column) && may_fail(own)).collect::<Vec<_>>();
+    for constraint in doubtful {
         validate_constraint(session, table, constraint).await?;
     }
-    foreign_keys::check_column(session, table, column.id).await
+    foreign_keys::check_column(session, table, column, keeps_equality).await
+}
+
+fn any_reads<'a>(mut expressions: impl Iterator<Item = &'a Stored>, column: ColumnId) -> bool {
+    expressions.any(|stored| stored.reads(column))
 }

@@ -5,6 +5,7 @@ use crate::errors::not_allowed;
 use crate::names::checked_name;
 use crate::{Context, validation};
 use catalog::{CatalogChange, errors};
+use cluster::locks::Mode;
 use definitions::{CheckDef, Constraint, ForeignKeyDef, IndexDef, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result};
 use syntax::ast::{self, ConstrType};
@@ -93,6 +94,24 @@ pub async fn validate_constraint(
         Constraint::Check(check) => validation::check(session, table, check).await,
         Constraint::ForeignKey(key) => foreign_keys::check_rows(session, table, key).await,
         Constraint::Exclusion(index) => exclusion::validate(session, table, index).await,
+    }
+}
+
+/// Checks the rows that are older than a constraint with `NOT VALID`. Writers go on, because they keep it already.
+pub async fn validate_beside_writers(
+    session: &mut dyn Context,
+    table: &TableDef,
+    constraint: Constraint<'_>,
+) -> Result<()> {
+    if constraint.is_validated() {
+        return Ok(());
+    }
+    // This lock waits for no writer. It fails a snapshot that lacks rows from before the constraint.
+    session.exclude_writers(table, Mode::ShareUpdateExclusive).await?;
+    match constraint {
+        Constraint::Check(check) => validation::check_visible(session, table, check).await,
+        Constraint::ForeignKey(key) => foreign_keys::check_visible_rows(session, table, key).await,
+        Constraint::Key(_) | Constraint::Exclusion(_) => Ok(()),
     }
 }
 

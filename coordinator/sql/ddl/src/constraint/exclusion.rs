@@ -97,7 +97,11 @@ pub async fn add_key(
     let exclusion = vec![ExclusionOperator::Equals; key.columns.len()];
     let index = IndexDef { exclusion, deferral, ..IndexDef::new(key.oid, key.name, items) };
     let table = current(session, table.id).await?;
-    validate(session, &table, &index).await?;
+    match constraint.kind {
+        // The unique index has kept the rows apart so far.
+        ast::ConstrType::KeyUsingIndex { .. } => check_types(&table, &index)?,
+        _ => validate(session, &table, &index).await?,
+    }
     session.change(CatalogChange::AddIndex { table: table.id, index }).await
 }
 
@@ -111,6 +115,11 @@ fn deferral(constraint: &ast::Constraint, key: Option<KeyKind>) -> Option<Deferr
 /// # Errors
 /// `23P01` for rows that conflict, `42883` for an operator that does not exist, `42P17` for an expression that is not immutable.
 pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &IndexDef) -> Result<()> {
+    check_types(table, index)?;
+    session.validate(table, Constraint::Exclusion(index)).await
+}
+
+fn check_types(table: &TableDef, index: &IndexDef) -> Result<()> {
     if let Some(condition) = &index.condition {
         type_of(condition, "index predicate")?;
     }
@@ -130,7 +139,7 @@ pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &Index
         return Err(Error::unsupported("an exclusion constraint with more than one &&")
             .hint("Keep one && in the constraint, or check the overlap in a trigger."));
     }
-    session.validate(table, Constraint::Exclusion(index)).await
+    Ok(())
 }
 
 fn check_clauses(written: &Exclusion, method: &str) -> Result<()> {

@@ -178,16 +178,21 @@ fn action(wanted: Option<KeyAction>) -> ReferenceAction {
 /// `23503` for a row that is there and refers to nothing.
 pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
+    check_visible_rows(session, table, key).await
+}
+
+/// As [`check_rows`], where the caller sees to it that writers keep the key or wait.
+pub async fn check_visible_rows(session: &mut dyn Context, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
     let catalog = session.catalog().await;
     if !catalog.has_chunks(table.id) {
         return Ok(());
     }
     let referenced = catalog.table_by_id(key.references).ok_or_else(|| Error::internal("the other table was there"))?;
-    // Whoever removes keys waits for the lock above. This one only fails a snapshot that shows keys which are gone.
+    // Whoever removes keys is a writer of the referring table. This lock only fails a snapshot that shows keys which are gone.
     session.exclude_writers(referenced, Mode::AccessShare).await?;
     let (columns, references) = (key.columns.clone(), key.references);
     let violation = Violation::Dangling { columns, references, referenced: key.referenced.clone() };
-    let Some(values) = validation::find(session, table, violation).await? else { return Ok(()) };
+    let Some(values) = validation::find_visible(session, table, violation).await? else { return Ok(()) };
     let own = key.columns.iter().filter_map(|id| table.column_by_id(*id));
     let own = own.map(|column| column.name.as_str()).collect::<Vec<_>>();
     let text = format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", table.name, key.name);
@@ -346,11 +351,16 @@ fn dropping(
     Ok(keys.into_iter().map(|(table, _, key)| CatalogChange::DropForeignKey { table, key }).collect())
 }
 
-/// After a column got another type: whether keys from it, and to it, still hold.
+/// After a column got another type: whether keys from it, and to it, still hold. No row is read if it `keeps_equality`.
 ///
 /// # Errors
 /// `42804` when values cannot be equal any more, `23503` when they are not.
-pub async fn check_column(session: &mut dyn Context, table: &TableDef, column: ColumnId) -> Result<()> {
+pub async fn check_column(
+    session: &mut dyn Context,
+    table: &TableDef,
+    column: ColumnId,
+    keeps_equality: bool,
+) -> Result<()> {
     let catalog = session.catalog().await;
     let others = table.referenced_by.iter().filter_map(|id| catalog.table_by_id(*id));
     let others = others.filter(|other| other.id != table.id).map(|other| &**other);
@@ -365,7 +375,7 @@ pub async fn check_column(session: &mut dyn Context, table: &TableDef, column: C
             if let (Some(own), Some(other)) = (referring.column_by_id(*own), referenced.column_by_id(*other)) {
                 check_types(&key.name, own, other)?;
             }
-            if !key.is_unvalidated {
+            if !key.is_unvalidated && !keeps_equality {
                 check_rows(session, referring, key).await?;
             }
         }

@@ -8,7 +8,9 @@ use binder::Violation;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, errors};
 use cluster::locks::Mode;
 use definitions::{KeyDef, KeyKind, Sorting, TableDef};
-use proto::{ColumnId, Error, Result, SqlState};
+use proto::{ColumnId, Error, Lsn, Result, SqlState};
+use std::sync::Arc;
+use std::time::Duration;
 use syntax::ast::{ConstrType, Constraint, Ident, Location};
 use tree::{Coercion, ExprKind, Stored, StoredColumn};
 use types::PgType;
@@ -16,6 +18,8 @@ use types::range::RangeType;
 
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;
+/// For so long new writers queue behind an index that waits for an open transaction. They then pass it for a while.
+const PATIENCE: Duration = Duration::from_millis(200);
 
 /// A key as a statement asks for it.
 pub struct Wanted {
@@ -162,6 +166,26 @@ pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef,
 /// As [`check_rows`].
 pub async fn add(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
     check_rows(session, table, &key).await?;
+    store(session, table, key).await
+}
+
+/// As [`add`], but writers go on while it compares all rows. They wait only while it looks for the keys that they wrote meanwhile.
+pub async fn add_concurrently(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
+    let cluster = Arc::clone(session.cluster());
+    let positions = cluster.positions().await;
+    // The writers of a tree of partitions are waiting already.
+    let Some(positions) = positions.ok().filter(|_| table.partition.is_empty()) else {
+        return add(session, table, key).await;
+    };
+    let transaction = session.transaction();
+    let checked = positions.end(transaction.lock().await.snapshot().seq());
+    check_distinct(session, table, &key, None).await?;
+    session.host().lock_with_backoff(table.id, Mode::ShareRowExclusive, PATIENCE).await?;
+    check_rows_since(session, table, &key, Some(checked)).await?;
+    store(session, table, key).await
+}
+
+async fn store(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
     let table = crate::lookup::current(session, table.id).await?;
     key.columns.iter().filter_map(|id| table.column_by_id(*id)).try_for_each(|own| check_key_type(&own.ty))?;
     match key.with_folding(&table) {
@@ -242,6 +266,11 @@ pub async fn require_values(session: &mut dyn Context, table: &TableDef, key: &K
 /// # Errors
 /// `23505` with a key that rows share; `23502` for a primary key with a NULL in it.
 pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
+    check_rows_since(session, table, key, None).await
+}
+
+/// `since` is the position of a snapshot whose rows are known to be distinct.
+async fn check_rows_since(session: &mut dyn Context, table: &TableDef, key: &KeyDef, since: Option<Lsn>) -> Result<()> {
     // An old snapshot may lack the table's first chunk.
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     if session.catalog().await.chunks(table.id).is_empty() {
@@ -253,19 +282,30 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDe
             validation::not_null(session, table, column).await?;
         }
     }
-    let Some(values) = validation::find(session, table, Violation::Duplicate(key.columns.clone())).await? else {
-        let blanks = columns.iter().filter(|column| column.ty == PgType::Bpchar(None));
-        let trimmed = blanks.map(|column| without_blanks(column.id)).collect::<Result<Vec<_>>>()?;
-        if !trimmed.is_empty() {
-            return session.rewrite_table(table, &trimmed, Vec::new()).await;
+    check_distinct(session, table, key, since).await?;
+    let blanks = columns.iter().filter(|column| column.ty == PgType::Bpchar(None));
+    let trimmed = blanks.map(|column| without_blanks(column.id)).collect::<Result<Vec<_>>>()?;
+    // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
+    match trimmed.is_empty() && columns.iter().all(|column| column.missing.is_none()) {
+        true => Ok(()),
+        false => session.rewrite_table(table, &trimmed, Vec::new()).await,
+    }
+}
+
+/// Looks for visible rows that share a key, and with `since` only for the keys that were written after that position.
+async fn check_distinct(session: &mut dyn Context, table: &TableDef, key: &KeyDef, since: Option<Lsn>) -> Result<()> {
+    let duplicate = |since| Violation::Duplicate { columns: key.columns.clone(), since };
+    let lacks_changes = [SqlState::SNAPSHOT_TOO_OLD, SqlState::WRONG_OBJECT_TYPE, SqlState::FEATURE_NOT_SUPPORTED];
+    let found = match validation::find_visible(session, table, duplicate(since)).await {
+        // The history is too short, or the table has none.
+        Err(error) if since.is_some() && lacks_changes.contains(&error.code) => {
+            validation::find_visible(session, table, duplicate(None)).await?
         }
-        // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
-        return match columns.iter().any(|column| column.missing.is_some()) {
-            true => session.rewrite_table(table, &[], Vec::new()).await,
-            false => Ok(()),
-        };
+        found => found?,
     };
-    let plain = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
+    let Some(values) = found else { return Ok(()) };
+    let columns = key.columns.iter().filter_map(|id| table.column_by_id(*id));
+    let plain = columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
     let text = format!("could not create unique index \"{}\"", key.name);
     let detail = format!("Key ({plain})=({}) is duplicated.", values.join(", "));
     Err(Error::new(SqlState::UNIQUE_VIOLATION, text).detail(detail))

@@ -4,7 +4,7 @@ use crate::Context;
 use crate::constraint::{computed_key, keys};
 use crate::errors::duplicate_object;
 use crate::names::{default_name, free_name, is_taken};
-use catalog::{CatalogChange, CatalogState};
+use catalog::{CatalogChange, CatalogState, Gate};
 use definitions::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, KeyKind, TableDef, TriggerDef};
 use proto::{ColumnId, Result, TableId};
 
@@ -32,6 +32,9 @@ macro_rules! identity {
 pub async fn mark_validated(session: &mut dyn Context, table: &TableDef, oid: u32) -> Result<()> {
     let found = Piece::all_of(table).into_iter().find(|piece| piece.oid() == oid && piece.validated() != *piece);
     let Some(piece) = found else { return Ok(()) };
+    if session.catalog().await.allows(Gate::ValidationMarks) {
+        return session.change(CatalogChange::MarkValid { table: table.id, constraint: oid }).await;
+    }
     session.change(piece.removal(table.id)).await?;
     Box::pin(piece.validated().add_to(session, table)).await
 }

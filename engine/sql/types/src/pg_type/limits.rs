@@ -72,6 +72,12 @@ impl TimeLimits {
         TimeLimits { precision: Some(digits.min(u64::from(PRECISION_MAX)) as u8), fields: None }
     }
 
+    /// Whether they change no value that keeps the `other` limits.
+    pub(super) fn allow_all_of(self, other: TimeLimits) -> bool {
+        self.precision.unwrap_or(PRECISION_MAX) >= other.precision.unwrap_or(PRECISION_MAX)
+            && (self.fields.is_none() || self.fields == other.fields)
+    }
+
     /// As an interval's `atttypmod` has them.
     pub(super) fn interval_modifier(self) -> i32 {
         let bits = FIELDS.iter().find(|row| Some(row.0) == self.fields).map_or(ALL_FIELDS, |row| row.2);

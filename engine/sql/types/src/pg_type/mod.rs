@@ -1,7 +1,7 @@
 //! The Postgres types that Seriatim knows. Each built-in type is a variant of [`PgType`] and a row of the table below it.
 //!
 //! `facts` says what a row declares. `properties` answers questions about a type, `spelling` reads and writes its name, and
-//! `fields` maps it to Arrow.
+//! `fields` maps it to Arrow. `widening` says which types hold the values of another.
 //! `limits`, `range_type` and `user_type` are parts of variants, and `extension` has the extensions.
 //! Each of the other modules has the [`CanonicalText`] or the [`CanonicalBytes`] of a type.
 
@@ -14,6 +14,7 @@ mod properties;
 mod range_type;
 mod spelling;
 mod user_type;
+mod widening;
 
 pub mod bits;
 pub mod cube;

@@ -306,6 +306,13 @@ impl Draw<'_> {
             (Some(index), 2) => {
                 format!("RENAME {} TO {name}", std::mem::replace(&mut table.columns[index].name, name.clone()))
             }
+            // The stored values stay, so even a compressed hypertable allows it.
+            (Some(index), 3..6) if ["decimal", "varchar"].contains(&table.columns[index].ty.name) => {
+                let Column { name, ty, .. } = &mut table.columns[index];
+                *ty = named(if ty.name == "decimal" { "loose_numeric" } else { "text" });
+                let using = self.maybe(50, || format!(" USING {name}::{}", ty.sql));
+                format!("ALTER {name} DROP DEFAULT, ALTER {name} TYPE {}{using}", ty.sql)
+            }
             (Some(index), 3..6) if !table.is_hypertable() => {
                 let Column { name, ty, .. } = &mut table.columns[index];
                 *ty = named(if ty.is("integer") { "bigint" } else { "text" });

@@ -142,6 +142,9 @@ impl TransactionState {
 
 /// Whether rows that were made for `known` are right for `newest`.
 fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
+    // A constraint asks the same of new rows, whether or not it was validated.
+    let mut known = known.clone();
+    newest.constraints().filter(|own| own.is_validated()).for_each(|own| known.mark_valid(own.oid()));
     let fits = |column: &ColumnDef| match known.columns.iter().find(|old| old.id == column.id) {
         Some(old) => old.ty == column.ty && (column.nullable || !old.nullable),
         None if column.missing.is_some() => true,
