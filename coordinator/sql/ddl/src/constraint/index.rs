@@ -86,7 +86,10 @@ pub async fn create(session: &mut dyn Context, create: &IndexStmt) -> Result<&'s
             location: Location::default(),
         };
         let key = keys::resolved(session, &catalog, &table, wanted)?;
-        keys::add(session, &table, key).await?;
+        match create.concurrently {
+            true => keys::add_concurrently(session, &table, key).await?,
+            false => keys::add(session, &table, key).await?,
+        }
     }
     Ok("CREATE INDEX")
 }
