@@ -313,7 +313,10 @@ impl Claims {
                 job.table.iter().for_each(|table| self.claim(Relation(*table), Use, &[]));
                 job.own_place().iter().for_each(|(_, owner)| self.role(owner));
             }
-            C::AlterJob(job) => self.assume(Subject::Job(job.id), &[Definition]),
+            C::AlterJob(job) => {
+                self.assume(Subject::Job(job.id), &[Definition]);
+                job.own_place().iter().for_each(|(_, owner)| self.role(owner));
+            }
             C::DropJob(id) => self.assume(Subject::Job(*id), &[]),
             C::SetComment { target, .. } => self.comment(target),
             C::Publication(change) => self.publication(catalog, change),
