@@ -127,7 +127,8 @@ async fn change_base_types(
     }
     session.exclude_writers(table, Mode::AccessExclusive).await?;
     for change in &mut changes {
-        change.effect = type_effect::of(session, table, change.column, &change.ty, change.using.as_ref()).await?;
+        let TypeChange { column, ty, domain, using, effect, .. } = change;
+        *effect = type_effect::of(session, table, column, ty, *domain, using.as_ref()).await?;
     }
     for (at, change @ TypeChange { column, ty, using, .. }) in changes.iter().enumerate() {
         if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
@@ -319,8 +320,8 @@ fn check_column(table: &TableDef, change: &TypeChange<'_>) -> Result<()> {
         }
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
-    let partitioning = hypertable.dimension_kind_of(column.id);
-    if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) && !change.keeps_bytes() {
+    let partitioning = hypertable.dimension_kind_of(column.id).filter(|_| !change.keeps_bytes());
+    if matches!(partitioning, Some(definitions::DimensionKind::Hash(_))) {
         return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (ty.is_integer() && column.ty.is_integer()) || (is_time(ty) && is_time(&column.ty));

@@ -5,7 +5,7 @@ use binder::Violation;
 use catalog::Gate;
 use definitions::{ColumnDef, TableDef};
 use proto::Result;
-use tree::{ExprKind, Stored, StoredColumn};
+use tree::{DomainRef, ExprKind, Stored, StoredColumn};
 use types::PgType;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -24,9 +24,10 @@ pub async fn of(
     table: &TableDef,
     column: &ColumnDef,
     ty: &PgType,
+    domain: Option<DomainRef>,
     using: Option<&Stored>,
 ) -> Result<Effect> {
-    let Some(mut casts) = using.map_or(Some(Vec::new()), |using| casts_of(using, column)) else {
+    let Some(mut casts) = using.map_or(Some(Vec::new()), |using| casts_of(using, column, domain)) else {
         return Ok(Effect::NewValues);
     };
     let (old, zone) = (&column.ty, session.times()?.zone);
@@ -52,13 +53,19 @@ pub async fn of(
     Ok(if ignores_case(ty) == ignores_case(old) { Effect::Nothing } else { Effect::NewEquality })
 }
 
-/// The types to which `using` casts the column. `None` if it does anything else.
-fn casts_of<'a>(using: &'a Stored, column: &ColumnDef) -> Option<Vec<&'a PgType>> {
+/// The types to which `using` casts the column. `None` if it does anything else. It may also cast to the column's new
+/// `domain`, against which the rows are checked anyway.
+fn casts_of<'a>(using: &'a Stored, column: &ColumnDef, domain: Option<DomainRef>) -> Option<Vec<&'a PgType>> {
     let (mut value, mut casts) = (using.expr().ok()?, Vec::new());
-    while let ExprKind::Cast(inner, _) = &value.kind {
-        casts.push(&value.ty);
-        value = inner;
+    loop {
+        match &value.kind {
+            ExprKind::Cast(inner, _) => {
+                casts.push(&value.ty);
+                value = inner;
+            }
+            ExprKind::Checked(inner, checked @ Some(_)) if *checked == domain => value = inner,
+            ExprKind::Parameter(at) if using.columns()[*at] == StoredColumn::of(column.id) => return Some(casts),
+            _ => return None,
+        }
     }
-    let ExprKind::Parameter(at) = value.kind else { return None };
-    (using.columns()[at] == StoredColumn::of(column.id)).then_some(casts)
 }
