@@ -27,9 +27,13 @@ const HINTS: &[(&str, &str)] = &[
         "pg_logical_emit_message",
     ),
     (
+        "The numbers of transactions do not tell which of them a snapshot sees. Read new rows from a replication slot, which has the order of commits.",
+        "pg_current_snapshot pg_snapshot pg_snapshot_xip pg_snapshot_xmax pg_snapshot_xmin pg_visible_in_snapshot \
+         txid_current_snapshot txid_snapshot txid_snapshot_xip txid_snapshot_xmax txid_snapshot_xmin txid_visible_in_snapshot",
+    ),
+    (
         "It is built into PostgreSQL, but Seriatim does not support it.",
-        "abbrev cash_words current_query inet_merge is_normalized macaddr8 normalize pg_snapshot setseed timeofday \
-         to_ascii txid_current_snapshot txid_snapshot txid_status",
+        "abbrev cash_words current_query inet_merge macaddr8 setseed timeofday to_ascii txid_status",
     ),
 ];
 

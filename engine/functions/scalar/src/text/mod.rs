@@ -5,6 +5,7 @@ pub mod escapes;
 pub(crate) mod formatting;
 pub(crate) mod letter_case;
 pub mod like_pattern;
+mod normal_forms;
 pub mod padding;
 mod regexp;
 mod substring;
@@ -18,6 +19,7 @@ pub(crate) fn functions() -> Vec<Function> {
         formatting::functions(),
         letter_case::functions(),
         like_pattern::functions(),
+        normal_forms::functions(),
         padding::functions(),
         regexp::functions(),
         substring::functions(),

@@ -8,6 +8,8 @@ use crate::ast::{
 use crate::lexer::{Kind, Token};
 use proto::Result;
 
+const NORMAL_FORMS: [&str; 4] = ["NFC", "NFD", "NFKC", "NFKD"];
+
 /// The call that a form of SQL stands for. No function of a user can take its place.
 pub(super) fn builtin_call(name: &str, args: Vec<Expr>, location: Location) -> ExprKind {
     Expr::call(QualifiedName(["pg_catalog", name].map(|part| Ident { location, ..Ident::new(part) }).into()), args).kind
@@ -31,6 +33,9 @@ impl<'a> Parser<'a> {
         } else if has(self, "OVERLAY (", "PLACING") {
             let args = ["OVERLAY (", "PLACING", "FROM"].iter().map(|phrase| self.expect(phrase, Self::expr));
             ("overlay", args.collect::<Result<Vec<_>>>()?.into_iter().chain(self.expr_after("FOR")?).collect())
+        } else if NORMAL_FORMS.into_iter().any(|form| has(self, "NORMALIZE (", form)) && has(self, "NORMALIZE (", ",") {
+            let text = self.expect("NORMALIZE (", Self::expr)?;
+            ("normalize", vec![text, self.expect(",", Self::normal_form)?])
         } else if self.eat("TRIM (") {
             let name = self.choose([("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")]);
             (name.unwrap_or("btrim"), self.trim_arguments()?)
@@ -59,6 +64,22 @@ impl<'a> Parser<'a> {
         let field = self.ident()?;
         let field = Expr::new(ExprKind::Const(Const::String(field.value.to_ascii_lowercase())), field.location);
         Ok(vec![field, self.expect("FROM", Self::expr)?])
+    }
+
+    fn normal_form(&mut self) -> Result<Expr> {
+        let (location, form) = (self.location(), self.one_of(NORMAL_FORMS.map(|form| (form, form)))?);
+        Ok(Expr::new(ExprKind::Const(Const::String(form.to_owned())), location))
+    }
+
+    /// What follows `IS [NOT]` in a test for a normal form of Unicode.
+    pub(super) fn normal_test(&mut self, text: Expr, negated: bool) -> Result<ExprKind> {
+        let (location, mut args) = (text.location, vec![text]);
+        if !self.sees("NORMALIZED") {
+            args.push(self.normal_form()?);
+        }
+        self.require("NORMALIZED")?;
+        let test = builtin_call("is_normalized", args, location);
+        Ok(if negated { ExprKind::Not(Box::new(Expr::new(test, location))) } else { test })
     }
 
     fn trim_arguments(&mut self) -> Result<Vec<Expr>> {

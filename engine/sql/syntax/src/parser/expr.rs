@@ -210,7 +210,7 @@ impl Parser<'_> {
         } else if self.eat("JSON") {
             Ok(self.json_test(*arg, negated))
         } else {
-            self.stop()
+            self.normal_test(*arg, negated)
         }
     }
 
