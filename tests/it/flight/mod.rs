@@ -212,6 +212,12 @@ async fn columns_are_written_once_under_a_key() {
     assert!(refused.message().ends_with("[0A000]"), "{refused:?}");
     client.put(in_database("postgres", append()), vec![numbers(0..1)]).await.unwrap();
     assert_eq!(client.number("SELECT count(*) FROM t").await, 101_011);
+    // A temporary table hides the other one of its name, and leaves its rows alone.
+    let temporary = |command| CommandStatementIngest { temporary: true, ..command };
+    assert!(client.put(temporary(append()), vec![numbers(0..1)]).await.is_err());
+    client.put(temporary(ingest(1, 3)), vec![numbers(0..3)]).await.unwrap();
+    assert_eq!(client.number("SELECT count(*) FROM t").await, 3);
+    assert_eq!(client.number("SELECT count(*) FROM public.t").await, 101_011);
     // A value that does not fit takes all of them back.
     client.update("CREATE TABLE small (id smallint, name varchar(3))", None).await.unwrap();
     let small = |batch| (CommandStatementIngest { table: "small".to_owned(), ..append() }, vec![numbers(0..10), batch]);

@@ -42,9 +42,11 @@ pub(super) fn query(command: &Command) -> Option<Query> {
 }
 
 pub(super) fn ingest(command: CommandStatementIngest) -> Result<Ingest, Status> {
-    if command.temporary {
-        return Err(Status::unimplemented("a temporary table as the target of an ingest"));
-    }
+    let schema = match (command.temporary, command.schema) {
+        (false, schema) => schema,
+        (true, schema) if matches!(schema.as_deref(), None | Some("" | "pg_temp")) => Some("pg_temp".to_owned()),
+        (true, _) => return Err(invalid("a temporary table cannot be in another schema than pg_temp")),
+    };
     let options = command.table_definition_options.unwrap_or_default();
     let mode = match (options.if_not_exist(), options.if_exists()) {
         (_, TableExistsOption::Replace) => IngestMode::Replace,
@@ -53,7 +55,7 @@ pub(super) fn ingest(command: CommandStatementIngest) -> Result<Ingest, Status> 
         _ => IngestMode::Append,
     };
     let catalog = command.catalog.filter(|name| !name.is_empty());
-    Ok(Ingest { catalog, schema: command.schema, table: command.table, mode, transaction: command.transaction_id })
+    Ok(Ingest { catalog, schema, table: command.table, mode, transaction: command.transaction_id })
 }
 
 /// The table that a descriptor's path names, to be appended to.
