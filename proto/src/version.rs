@@ -13,6 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Version 25 is that of release 0.5.0.
 pub const WIRE: Window = Window { previous: 25, current: 26 };
 
+/// The newest release of TimescaleDB whose interface this build serves. A cluster goes on reporting that of its founder.
+pub const TIMESCALEDB: &str = "2.32.3";
+
 static BUILD: OnceLock<&str> = OnceLock::new();
 static POSES_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 

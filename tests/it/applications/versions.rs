@@ -14,14 +14,14 @@ async fn each_session_reports_the_versions_that_were_chosen_for_it() {
         let session = connect(cluster.config("postgres").application_name(application).options(options)).await.unwrap();
         session.lines(REPORTED).await.remove(0)
     };
-    assert_eq!(reported("app", "").await, "18.6|180006|2.28.3|1");
-    assert_eq!(reported("pg_dump", "").await, "15.18|150018|2.28.3|0");
-    assert_eq!(reported("pg_dump", "-c seriatim.postgres_version=18").await, "18.6|180006|2.28.3|1");
+    assert_eq!(reported("app", "").await, "18.6|180006|2.32.3|1");
+    assert_eq!(reported("pg_dump", "").await, "15.18|150018|2.32.3|0");
+    assert_eq!(reported("pg_dump", "-c seriatim.postgres_version=18").await, "18.6|180006|2.32.3|1");
     first.run("ALTER SYSTEM SET seriatim.postgres_version = 15").await;
     first.run("ALTER DATABASE postgres SET seriatim.timescaledb_version = '2.22.1'").await;
     assert_eq!(reported("app", "").await, "15.18|150018|2.22.1|0");
     cluster.connect().await.run("ALTER TABLE t DROP CONSTRAINT IF EXISTS t_a_not_null").await;
-    assert_eq!(first.lines(REPORTED).await, ["18.6|180006|2.28.3|1"]);
+    assert_eq!(first.lines(REPORTED).await, ["18.6|180006|2.32.3|1"]);
     assert_eq!(first.code("SET seriatim.postgres_version = 15").await, "55P02");
     assert_eq!(first.code("ALTER ROLE postgres SET seriatim.timescaledb_version = '3'").await, "22023");
 }

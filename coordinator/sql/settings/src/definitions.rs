@@ -346,7 +346,7 @@ const DEFINITIONS: &[Definition] = &[
     var(
         TIMESCALEDB_VERSION,
         effects::reported_version::<1>(),
-        "2.28.3",
+        proto::version::TIMESCALEDB,
         Kind::Text,
         "Sets the version of TimescaleDB that new sessions report.",
     ),

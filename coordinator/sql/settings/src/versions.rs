@@ -5,10 +5,13 @@ use crate::Variables;
 use crate::definitions::{POSTGRES_VERSION, TIMESCALEDB_VERSION};
 
 impl Variables {
-    /// For a cluster from before these settings, which keeps the versions that its programs know.
-    pub fn use_former_versions(&mut self) {
-        self.set_base(POSTGRES_VERSION, "15");
-        self.set_base(TIMESCALEDB_VERSION, "2.13.1");
+    /// An upgraded cluster keeps the versions that its programs know.
+    pub fn use_first_versions(&mut self, postgres: &str, timescaledb: &str) {
+        for (name, version) in [(POSTGRES_VERSION, postgres), (TIMESCALEDB_VERSION, timescaledb)] {
+            if self.raw(name) != version {
+                self.set_base(name, version);
+            }
+        }
     }
 
     /// Fixes the version once all first settings are known. `pg_dump` refuses a server that is newer than itself, but reads any older

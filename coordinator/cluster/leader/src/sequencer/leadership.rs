@@ -40,6 +40,7 @@ impl Sequencer {
                 version: proto::version::protocol(),
                 reports_new_versions: true,
                 closes_public: true,
+                timescaledb: Some(proto::version::TIMESCALEDB.to_owned()),
             };
             log.sync(log.append(&record)?).await?;
             machine.apply(&record)?;

@@ -127,9 +127,8 @@ fn first_variables(
     startup: &Startup,
 ) -> Result<(Variables, Vec<Notice>)> {
     let (mut variables, mut notices, mut refused) = (Variables::default(), Vec::new(), None);
-    if !catalog.reports_new_versions() {
-        variables.use_former_versions();
-    }
+    let (postgres, timescaledb) = catalog.reported_versions();
+    variables.use_first_versions(postgres, timescaledb);
     for (name, value) in options.configuration.settings().iter() {
         // They were checked when the file was read.
         let _ = variables.set_configured(name, value);

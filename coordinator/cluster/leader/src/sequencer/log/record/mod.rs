@@ -31,6 +31,9 @@ pub enum Record {
         /// Releases up to 0.5 let every role create in the schema `public`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         closes_public: bool,
+        /// The version of TimescaleDB that the cluster reports. Releases up to 0.5 did not record it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timescaledb: Option<String>,
     },
     /// This member of the coordinators' group has this data directory, and may vote with no other.
     Member { member: u64, incarnation: u64 },
@@ -188,11 +191,11 @@ impl Machine {
                 Ok(Some(Arc::new(catalog)))
             }
             Record::Hinted { commit, .. } => self.catalog_with(commit),
-            Record::Found { version, reports_new_versions, closes_public, .. }
+            Record::Found { version, reports_new_versions, closes_public, timescaledb, .. }
                 if self.catalog.cluster() == ClusterId::NONE =>
             {
                 let mut catalog = CatalogState::clone(&self.catalog);
-                catalog.set_first_version(*version, *reports_new_versions)?;
+                catalog.set_first_version(*version, *reports_new_versions, timescaledb.as_deref())?;
                 if *closes_public {
                     catalog.close_databases();
                 }
