@@ -158,6 +158,11 @@ pub struct ClusterId(pub [u8; 16]);
 impl ClusterId {
     /// Of a coordinator whose group has no leader yet.
     pub const NONE: ClusterId = ClusterId([0; 16]);
+
+    /// What PostgreSQL's clients know a cluster by. They read it as a signed number.
+    pub fn system_identifier(self) -> i64 {
+        (u128::from_be_bytes(self.0) >> 65) as i64
+    }
 }
 
 impl fmt::Display for ClusterId {

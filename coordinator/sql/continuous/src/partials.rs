@@ -129,6 +129,21 @@ impl Partials {
         Ok(found)
     }
 
+    /// The end of the newest bucket of which the aggregate has stored anything.
+    ///
+    /// # Errors
+    /// Of the nodes that have its partials.
+    #[boxed]
+    pub async fn watermark(session: &mut dyn Host, view: TableId) -> Result<Option<i64>> {
+        let partials = Partials::unchanged(&*session.catalog().await, view)?;
+        if partials.aggregate.finished.is_some() {
+            return Ok(partials.coverage.watermark);
+        }
+        let newest = partials.spans_in(session, Maintenance::Newest(partials.coverage.computed())).await?;
+        let buckets = partials.aggregate.bucket.buckets_around(&newest).union(&partials.coverage.imported.buckets);
+        Ok(buckets.iter().map(|bucket| bucket.end()).max())
+    }
+
     /// The spans of stored rows that have these starts.
     pub(crate) fn spans_at(&self, starts: &dyn Array) -> Result<TimeRanges> {
         let starts = times_of(starts)?;

@@ -144,6 +144,14 @@ pub fn hypertable_stats(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row
     Ok(rows.collect())
 }
 
+/// `estimate_uncompressed_size`. The nodes know the numbers, so no sample is taken.
+pub fn uncompressed_size(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (_, _, chunk) = host.chunk(args.oid("chunk"))?;
+    let Some(stats) = host.statistics.chunk_stats(&chunk) else { return Ok(vec![vec![Value::Null; 4]]) };
+    let bytes = stats.raw_bytes + stats.delta_bytes;
+    Ok(vec![[stats.rows, bytes, 0, bytes].map(|number| Value::Int(i64::try_from(number).unwrap_or(i64::MAX))).into()])
+}
+
 pub fn chunk_stats(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (hypertable, chunks) = chunks_of(host, args)?;
     let mut rows = Vec::new();

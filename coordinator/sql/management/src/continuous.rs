@@ -1,18 +1,20 @@
-//! `refresh_continuous_aggregate`, `import_buckets`, and `set_integer_now_func`, without which policies on integer time do not know
-//! what is old.
+//! `refresh_continuous_aggregate`, `cagg_watermark`, `import_buckets`, and `set_integer_now_func`, without which policies on integer
+//! time do not know what is old.
 
 use crate::arguments::{Arguments, void};
-use crate::host::Host;
+use crate::host::{Host, wait};
 use crate::value::boundary;
-use catalog::CatalogChange;
-use continuous::{Cause, ImportBuckets, Refresh};
+use catalog::{CatalogChange, Privilege, Securable, Tag};
+use continuous::{Cause, ImportBuckets, Partials, Refresh};
 use ddl::Upkeep;
 use ddl::errors::{duplicate_object, invalid_value, not_allowed, wrong_object};
 use definitions::continuous::{ContinuousDef, Coverage};
-use pgcatalog::Row;
+use pgcatalog::{Row, Value};
 use proto::{Result, TimeRanges};
 use service::Notice;
 use std::sync::Arc;
+use types::PgType;
+use types::calendar::TIMESTAMP_MIN;
 
 /// The aggregate that the first argument names, which is the session's.
 pub(crate) fn owned(host: &mut Host<'_>, args: &Arguments) -> Result<Arc<ContinuousDef>> {
@@ -56,6 +58,27 @@ pub fn refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let cause = if force { Cause::Force } else { Cause::Call };
     host.afterwards.upkeep.push(Upkeep::Refresh(Refresh::new(aggregate.view, window, cause)));
     Ok(vec![void()])
+}
+
+/// While nothing is stored, it is the least value of the bucket's type, as in TimescaleDB.
+pub fn watermark(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (catalog, id) = (host.catalog(), args.int("hypertable_id")?.unwrap_or_default());
+    let mut tables = catalog.tables_with(Tag::Hypertable(u32::try_from(id).unwrap_or_default()));
+    let table = tables.find(|table| table.database == host.session.database());
+    let Some(aggregate) = table.and_then(|table| catalog.aggregate_in(table.id)) else {
+        return Err(invalid_value(format!("invalid materialized hypertable ID: {id}")));
+    };
+    if !catalog.may(host.session.current_user(), aggregate.view, Privilege::Select) {
+        return Err(catalog.denied(Securable::Relation(aggregate.view)));
+    }
+    let least = match catalog.partials_of(aggregate).time_column().map(|(_, time)| &time.ty) {
+        Some(PgType::Int2) => i64::from(i16::MIN),
+        Some(PgType::Int4) => i64::from(i32::MIN),
+        Some(PgType::Int8) => i64::MIN,
+        _ => TIMESTAMP_MIN,
+    };
+    let end = wait(Partials::watermark(host.session.host(), aggregate.view))?;
+    Ok(vec![vec![Value::Int(end.unwrap_or(least))]])
 }
 
 pub fn import_buckets(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {

@@ -5,6 +5,7 @@ use crate::host::Host;
 use crate::placement::{attachment, distributed_exec, nodes, replicas, servers, upgrade};
 use crate::scheduling::policies::{self, Kind};
 use crate::scheduling::{backups, cron, jobs, rules};
+use crate::tables::status::{self, Of};
 use crate::tables::{dimensions, hypertable, sizes, skipping, tablespaces};
 use crate::{chunks, compress, continuous, rechunk, reorder, slots, tiers};
 use cluster::locks::Mode;
@@ -78,12 +79,18 @@ pub fn function_of(args: &Arguments) -> Function {
         "split_chunk" => runs(rechunk::split),
         "reorder_chunk" => runs(reorder::chunk),
         "compact_chunk" => runs(reorder::compact),
+        "compaction_policy" => runs(reorder::compaction_policy),
         "add_reorder_policy" => runs(reorder::add_policy).locking(AccessShare),
         "remove_reorder_policy" => runs(reorder::remove_policy),
         "compress_chunk" => runs(compress::compress).locking(AccessShare),
         "decompress_chunk" => runs(compress::decompress).locking(AccessShare),
         "hypertable_compression_stats" => runs(compress::hypertable_stats).about(Subject::Hypertable),
         "chunk_compression_stats" => runs(compress::chunk_stats).about(Subject::Hypertable),
+        "estimate_uncompressed_size" => runs(compress::uncompressed_size),
+        "hypertable_status" => runs(|host, args| status::number(host, args, Of::Hypertable)),
+        "hypertable_status_text" => runs(|host, args| status::names(host, args, Of::Hypertable)),
+        "chunk_status" => runs(|host, args| status::number(host, args, Of::Chunk)),
+        "chunk_status_text" => runs(|host, args| status::names(host, args, Of::Chunk)),
         "enable_chunk_skipping" => runs(skipping::enable),
         "disable_chunk_skipping" => runs(skipping::disable),
         "add_retention_policy" => runs(|host, args| policies::add(host, args, Kind::Retention)).locking(AccessShare),
@@ -101,11 +108,13 @@ pub fn function_of(args: &Arguments) -> Function {
         "add_continuous_aggregate_policy" => runs(policies::add_refresh),
         "remove_continuous_aggregate_policy" => runs(policies::remove_refresh),
         "refresh_continuous_aggregate" => runs(continuous::refresh),
+        "cagg_watermark" => runs(continuous::watermark),
         "import_buckets" => runs(continuous::import_buckets),
         "set_integer_now_func" => runs(continuous::set_integer_now).locking(ShareUpdateExclusive),
         "add_backup_policy" => runs(backups::add),
         "add_job" => runs(jobs::add),
         "alter_job" => runs(jobs::alter),
+        "seriatim.update_job" => runs(jobs::update),
         "pause_job" => runs(jobs::pause),
         "delete_job" => runs(jobs::delete),
         "cron.schedule" => runs(cron::schedule),

@@ -1,5 +1,5 @@
-//! `reorder_chunk` and reorder policies. Storage sorts every segment by the hypertable's own order, so no index chooses one and no job
-//! has to restore it.
+//! `reorder_chunk`, `compact_chunk` and their policies. Storage sorts every segment by the hypertable's own order, and compacts by
+//! itself. So no index chooses an order, and no job has to restore it.
 
 use crate::arguments::{Arguments, void};
 use crate::host::{Host, wait};
@@ -7,6 +7,8 @@ use definitions::TableDef;
 use pgcatalog::{Row, Value};
 use proto::Result;
 use service::Notice;
+
+const COMPACTED: &str = "chunks are compacted in the background, skipping";
 
 /// Sorts the rows that are not sealed yet, and segments of an earlier order.
 pub fn chunk(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
@@ -20,8 +22,15 @@ pub fn chunk(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 pub fn compact(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, _, _) = host.chunk(args.oid("chunk"))?;
     host.check_owner(&table)?;
-    host.notice(Notice::notice("chunks are compacted in the background, skipping"));
+    host.notice(Notice::notice(COMPACTED));
     Ok(vec![vec![args.value("chunk").clone()]])
+}
+
+/// Adds or removes a compaction policy. The result is that of [`add_policy`].
+pub fn compaction_policy(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    host.own_hypertable(args.oid("hypertable"))?;
+    host.notice(Notice::notice(COMPACTED));
+    Ok(vec![vec![Value::Int(-1)]])
 }
 
 /// Returns -1, as every function does that has skipped adding a policy.

@@ -146,6 +146,10 @@ impl Names for PathNames<'_> {
     }
 
     fn builtin(&self, name: &str) -> Option<String> {
+        // Such a name has its schema, and must not be quoted as a whole.
+        if name.contains('.') {
+            return Some(name.to_owned());
+        }
         if let Some(role) = self.rebound_for
             && self
                 .catalog

@@ -16,6 +16,7 @@ pub(crate) const TIMESCALEDB_FUNCTIONS: u32 = 15_104;
 pub(crate) const SERIATIM_INFORMATION: u32 = 15_105;
 pub(crate) const TIMESCALEDB_CATALOG: u32 = 15_106;
 pub(crate) const TIMESCALEDB_OSM: u32 = 15_107;
+pub(crate) const TIMESCALEDB_CONFIG: u32 = 15_108;
 pub(crate) const TIMESCALEDB_FDW: u32 = 15_111;
 /// Above those of PostgreSQL's own objects, which no dump creates.
 pub(crate) const TIMESCALEDB_EXTENSION: u32 = 0x6000_0001;

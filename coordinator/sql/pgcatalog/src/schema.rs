@@ -13,6 +13,8 @@ use types::PgType;
 const POSTGRES: &str = include_str!("data/relations.tsv");
 /// The same for TimescaleDB's views, after its documentation of 2.13 and of the 2.0 betas.
 const TIMESCALE: &str = include_str!("data/timescale.tsv");
+/// The same for the tables in which TimescaleDB keeps its jobs, aggregates and compression settings, as of 2.32.
+const TIMESCALEDB_CATALOG: &str = include_str!("data/timescaledb_catalog.tsv");
 /// The same for the views of `pg_stat_statements`.
 const EXTENSIONS: &str = include_str!("data/extensions.tsv");
 /// Rows that never change: sections `= relation`, then rows in COPY text format; `= functions` are the functions that SQL may
@@ -64,7 +66,10 @@ impl RelationDef {
 }
 
 static RELATIONS: LazyLock<Vec<RelationDef>> = LazyLock::new(|| {
-    let lines = POSTGRES.lines().chain(TIMESCALE.lines()).chain(EXTENSIONS.lines()).filter(|line| !line.is_empty());
+    let lines = [POSTGRES, TIMESCALE, TIMESCALEDB_CATALOG, EXTENSIONS]
+        .into_iter()
+        .flat_map(str::lines)
+        .filter(|line| !line.is_empty());
     lines.map(|line| parse_relation(line).expect("embedded relations are well formed")).collect()
 });
 
@@ -88,7 +93,7 @@ pub(super) fn column_of(relation: &str, column: &str) -> usize {
 
 /// Schemas that are shown once the extension is there. What is in them answers before, too.
 pub(crate) fn comes_with_timescaledb(schema: &str) -> bool {
-    schema.starts_with("timescaledb_") || matches!(schema, "_timescaledb_catalog" | "seriatim_information")
+    schema.trim_start_matches('_').starts_with("timescaledb_") || schema == "seriatim_information"
 }
 
 /// Schemas in which every name is ours.

@@ -82,6 +82,11 @@ impl Hypertable {
         }
     }
 
+    /// TimescaleDB's status bits. Only that for compression can be set here.
+    pub fn status(&self) -> i64 {
+        if self.compression.is_some() { 4 } else { 0 }
+    }
+
     /// Whether functions that report sizes give a row for each node.
     pub fn reports_by_node(&self) -> bool {
         self.distributed && !self.hides_nodes

@@ -88,6 +88,11 @@ impl Job {
         }
     }
 
+    /// Whether TimescaleDB has such jobs: policies of tables, and users' procedures.
+    pub fn is_of_timescaledb(&self) -> bool {
+        self.table.is_some() || matches!(self.action, Action::Call(_))
+    }
+
     pub fn backup(&self) -> Option<&BackupPolicy> {
         if let Action::Backup(policy) = &self.action { Some(policy) } else { None }
     }

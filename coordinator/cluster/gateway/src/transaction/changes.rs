@@ -22,17 +22,7 @@ pub struct ChangeView {
 impl ChangeView {
     /// The spans whose partials may not be those of the rows that the transaction sees now.
     pub fn dirty(&self, catalog: &CatalogState, aggregate: &ContinuousDef) -> TimeRanges {
-        let coverage = &aggregate.coverage;
-        let is_rewound = coverage.refreshed < catalog.rewound() && !aggregate.keeps_refresh_point();
-        if coverage.refreshed == CommitSeq::ZERO || is_rewound {
-            return catalog.extent(aggregate).union(&coverage.stale);
-        }
-        let committed = wait(self.cluster.changed(catalog, aggregate));
-        let own = self.own_times(catalog, aggregate);
-        let changed: TimeRanges = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
-        let changed = changed.without(&aggregate.ignored_times());
-        let spans = if Bug::CellsForBuckets.is_on() { changed } else { aggregate.spans_of(&changed) };
-        spans.union(&coverage.stale).coarsened(RANGES_MAX)
+        self.cluster.dirty(catalog, aggregate, &self.own_times(catalog, aggregate))
     }
 
     /// The times at which the transaction itself has changed the aggregate's hypertable.
@@ -154,6 +144,20 @@ impl Transaction {
 }
 
 impl Cluster {
+    /// The spans whose partials may not be those of the committed rows, or that have one of a transaction's `own` times.
+    pub fn dirty(&self, catalog: &CatalogState, aggregate: &ContinuousDef, own: &TimeRanges) -> TimeRanges {
+        let coverage = &aggregate.coverage;
+        let is_rewound = coverage.refreshed < catalog.rewound() && !aggregate.keeps_refresh_point();
+        if coverage.refreshed == CommitSeq::ZERO || is_rewound {
+            return catalog.extent(aggregate).union(&coverage.stale);
+        }
+        let committed = wait(self.changed(catalog, aggregate));
+        let changed: TimeRanges = committed.values().flat_map(TimeRanges::iter).chain(own.iter()).collect();
+        let changed = changed.without(&aggregate.ignored_times());
+        let spans = if Bug::CellsForBuckets.is_on() { changed } else { aggregate.spans_of(&changed) };
+        spans.union(&coverage.stale).coarsened(RANGES_MAX)
+    }
+
     /// Whether rows of the chunk have changed in the last minutes.
     pub fn is_being_written(&self, chunk: ChunkId) -> bool {
         !matches!(wait(self.leader.call(Request::IsBeingWritten(chunk))), Ok(Answer::Flag(false)))

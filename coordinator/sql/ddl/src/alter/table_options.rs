@@ -17,6 +17,7 @@ const ALTERABLE: &[OptionKey] = &[
     OptionKey::OrderBy,
     OptionKey::SparseIndex,
     OptionKey::DirectCompress,
+    OptionKey::GranularRefresh,
     OptionKey::CompressChunkInterval,
 ];
 
@@ -51,7 +52,8 @@ async fn apply(session: &mut dyn Context, table: &TableDef, options: &TimescaleO
         let compression = compression.resolve(table)?;
         session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     }
-    if let Some(notice) = CompressionOptions::sparse_index_notice(options) {
+    for notice in CompressionOptions::sparse_index_notice(options).into_iter().chain(options.granular_refresh_notice())
+    {
         session.notice(notice);
     }
     if let Some(interval) = options.text(OptionKey::CompressChunkInterval)? {

@@ -5,6 +5,7 @@ use super::slice_width::width;
 use crate::errors::{invalid_value, not_allowed};
 use pgcatalog::{Interval, Value};
 use proto::{Result, TimeSlicing};
+use service::Notice;
 use std::sync::Arc;
 use syntax::ast::DefElem;
 use types::{PgType, parse_interval};
@@ -26,6 +27,8 @@ pub enum OptionKey {
     CompressChunkInterval,
     /// It has no effect: rows are always compressed when they are sealed.
     DirectCompress,
+    /// They have no effect: a refresh finds the series that have changed by itself.
+    GranularRefresh,
     Continuous,
     MaterializedOnly,
     GroupIndexes,
@@ -47,6 +50,12 @@ impl OptionKey {
             "index" | "sparse_index" | "compress_index" | "compress_sparse_index" => OptionKey::SparseIndex,
             "direct_compress" | "direct_compress_schedule_interval" => OptionKey::DirectCompress,
             "compress_chunk_interval" | "compress_chunk_time_interval" => OptionKey::CompressChunkInterval,
+            "cagg_granular_refresh_column"
+            | "cagg_granular_refresh_start_offset"
+            | "cagg_granular_refresh_end_offset"
+            | "cagg_enable_granular_refresh"
+            | "enable_granular_refresh"
+            | "granular_refresh_enabled" => OptionKey::GranularRefresh,
             "continuous" => OptionKey::Continuous,
             "materialized_only" => OptionKey::MaterializedOnly,
             "create_group_indexes" => OptionKey::GroupIndexes,
@@ -92,6 +101,13 @@ impl TimescaleOptions {
             option.value = Some(String::new());
         }
         Ok(self)
+    }
+
+    /// What a statement says if it has an option of granular refresh.
+    pub fn granular_refresh_notice(&self) -> Option<Notice> {
+        let detail = "A refresh finds the series that have changed by itself, and computes only those.";
+        self.find(OptionKey::GranularRefresh)
+            .map(|_| Notice::notice("granular refresh needs no options, skipping").detail(detail))
     }
 
     fn find(&self, key: OptionKey) -> Option<&DefElem> {

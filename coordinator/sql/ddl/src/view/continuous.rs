@@ -34,6 +34,7 @@ const ALLOWED: &[OptionKey] = &[
     OptionKey::SegmentBy,
     OptionKey::OrderBy,
     OptionKey::CompressChunkInterval,
+    OptionKey::GranularRefresh,
 ];
 
 /// What `WITH (timescaledb.…)` says.
@@ -454,6 +455,9 @@ pub async fn alter(session: &mut dyn Context, name: &Name, if_exists: bool, opti
     let now = locked(session, &catalog, found).await?;
     if options.continuous == Some(false) {
         return Err(not_allowed("cannot disable continuous aggregates").hint("Drop the aggregate with DROP MATERIALIZED VIEW, or stop its refreshes with remove_continuous_aggregate_policy."));
+    }
+    if let Some(notice) = options.given.granular_refresh_notice() {
+        session.notice(notice);
     }
     let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
     let layout = Layout::of_view(aggregate.view, aggregate.source, &session.query_context().await?)?;

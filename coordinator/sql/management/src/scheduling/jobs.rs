@@ -1,4 +1,4 @@
-//! `add_job`, `alter_job`, `pause_job`, `delete_job`, `run_job`.
+//! `add_job`, `alter_job`, `pause_job`, `delete_job`, `run_job`, and what an `UPDATE` of `bgw_job` does to each of its rows.
 
 use super::policies::{self, add_job, new_job, time_zone};
 use super::{backups, rules};
@@ -39,6 +39,17 @@ fn find(host: &mut Host<'_>, id: i64) -> Option<Found> {
 
 fn not_found(id: i64) -> Error {
     undefined_object(format!("job {id} not found"))
+}
+
+/// Whether the number is that of a job which TimescaleDB brings. Migrations tune or pause those, and are told that there is no need.
+fn skips_built_in(host: &mut Host<'_>, id: i64) -> bool {
+    let detail = match id {
+        1 => "Seriatim sends no telemetry.",
+        2 | 3 => "Only the latest runs of each job are kept, so their history needs no retention.",
+        _ => return false,
+    };
+    host.notice(Notice::notice(format!("TimescaleDB's own job {id} does not exist here, skipping")).detail(detail));
+    true
 }
 
 /// The job, which the session's role may do this to.
@@ -124,7 +135,7 @@ fn checked(host: &mut Host<'_>, args: &Arguments, mut action: Action) -> Result<
 }
 
 pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    if let Some(id) = args.int("job_id")? {
+    if let Some(id) = args.int("job_id")?.filter(|id| !skips_built_in(host, *id)) {
         let Found { job, .. } = owned(host, id, "delete")?;
         host.change(CatalogChange::DropJob(job.id))?;
     }
@@ -143,8 +154,11 @@ pub fn pause(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 /// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB. It runs as its owner.
 pub fn run(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    let Found { job, .. } = owned(host, job_id(args)?, "run")?;
-    host.afterwards.upkeep.push(Upkeep::Job(job));
+    let id = job_id(args)?;
+    if !skips_built_in(host, id) {
+        let Found { job, .. } = owned(host, id, "run")?;
+        host.afterwards.upkeep.push(Upkeep::Job(job));
+    }
     Ok(vec![void()])
 }
 
@@ -163,7 +177,9 @@ const SETTINGS_COUNT: usize = 12;
 pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let if_exists = args.bool("if_exists", false);
     let id = if if_exists { args.int("job_id")?.unwrap_or_default() } else { job_id(args)? };
-    if if_exists && find(host, id).is_none() {
+    if skips_built_in(host, id) {
+        return Ok(vec![vec![Value::Null; SETTINGS_COUNT]]);
+    } else if if_exists && find(host, id).is_none() {
         host.notice(Notice::notice(format!("job {id} not found, skipping")));
         return Ok(vec![vec![Value::Null; SETTINGS_COUNT]]);
     }
@@ -188,6 +204,48 @@ pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         at(job.initial_start_us),
         Value::opt_text(job.time_zone),
     ]])
+}
+
+/// Changes one row of `bgw_job`. `assigned` names the columns of the `SET`, by which a NULL is told from an argument that is left out.
+pub fn update(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    host.check_superuser("update bgw_job")?;
+    let Found { job: former, table, owner } = owned(host, job_id(args)?, "alter")?;
+    if !former.is_of_timescaledb() {
+        return Err(not_found(former.id.into()));
+    }
+    let mut job = altered(host, args, &former, table.as_deref())?;
+    let assigned = args.text("assigned").unwrap_or_default().split(' ');
+    for column in assigned.filter(|column| args.takes(column) && args.value(column).is_null()) {
+        match (column, &mut job.action) {
+            ("initial_start", _) => job.initial_start_us = None,
+            ("timezone", _) => job.time_zone = None,
+            ("config", Action::Call(call)) => call.config = None,
+            _ => {
+                let text =
+                    format!("null value in column \"{column}\" of relation \"bgw_job\" violates not-null constraint");
+                return Err(Error::new(SqlState::NOT_NULL_VIOLATION, text));
+            }
+        }
+    }
+    if let Some(oid) = args.oid("owner") {
+        let name = host.catalog().role_by_oid(oid).map(|role| role.name.clone());
+        let name = name.ok_or_else(|| undefined_object(format!("role with OID {oid} does not exist")))?;
+        match &mut job.action {
+            Action::Call(call) => call.owner = name,
+            _ if name == owner => {}
+            _ => {
+                return Err(Error::unsupported(format!(
+                    "another owner for policy {} than that of its table",
+                    former.id
+                ))
+                .hint("A policy belongs to the owner of its table or aggregate. Change that with ALTER … OWNER TO."));
+            }
+        }
+    }
+    if job != *former {
+        host.change(CatalogChange::AlterJob(job))?;
+    }
+    Ok(vec![void()])
 }
 
 /// The job with what the arguments say; what they leave out stays.
@@ -239,7 +297,7 @@ fn new_config(args: &Arguments, job: &Job, table: Option<&TableDef>) -> Result<O
 /// The keys of [`Job::options`]. Only the limit on chunks has an effect.
 fn chunk_options(action: &Action) -> &'static [&'static str] {
     match action {
-        Action::Compression(_) => &[CHUNKS_MAX_OPTION, "verbose_log", "recompress", "reindex"],
+        Action::Compression(_) => &[CHUNKS_MAX_OPTION, "verbose_log", "recompress", "recompress_unordered", "reindex"],
         Action::Retention(_) => &["verbose_log"],
         _ => &[],
     }

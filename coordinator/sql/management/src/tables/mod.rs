@@ -6,4 +6,5 @@ pub mod label;
 pub mod new_table;
 pub mod sizes;
 pub mod skipping;
+pub mod status;
 pub mod tablespaces;

@@ -73,7 +73,11 @@ pub fn call_rows(function: Builtin, arguments: &[Value], catalogs: &Catalogs) ->
 }
 
 fn set(function: Builtin) -> Option<EvalSet> {
-    sets::FUNCTIONS.iter().find(|(name, _)| *name == function.implementation).map(|(_, body)| *body)
+    sets::FUNCTIONS
+        .iter()
+        .chain(session::SETS)
+        .find(|(name, _)| *name == function.implementation)
+        .map(|(_, body)| *body)
 }
 
 fn scalar(function: Builtin, arguments: &[Value], catalogs: &Catalogs) -> Result<Value> {

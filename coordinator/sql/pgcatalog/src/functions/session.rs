@@ -1,6 +1,6 @@
 //! Who asks, from where, with which settings; the server's state.
 
-use super::Eval;
+use super::{Eval, EvalSet};
 use crate::Catalogs;
 use crate::value::Value;
 use cluster::leader::wait;
@@ -55,6 +55,9 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("txid_current", |catalogs, _| Ok(Value::Int(transaction_number(catalogs)))),
     ("pg_current_xact_id", |catalogs, _| Ok(Value::text(transaction_number(catalogs).to_string()))),
     ("txid_current_if_assigned", |_, _| Ok(Value::Null)),
+    // No row waits for a vacuum, and no part of an index for a summary.
+    ("pg_stat_get_ins_since_vacuum", |_, _| Ok(Value::Int(0))),
+    ("no_ranges", |_, _| Ok(Value::Int(0))),
     ("xid_age", |_, _| Ok(Value::Int(0))),
     ("pg_my_temp_schema", |catalogs, _| {
         let own = catalogs.system().temporary_schema();
@@ -81,6 +84,12 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(Value::Int(catalogs.system().database_bytes(&name) as i64))
     }),
 ];
+
+/// There is no control file, so only the identifier is known.
+pub(super) const SETS: &[(&str, EvalSet)] = &[("pg_control_system", |catalogs, _| {
+    let id = catalogs.system().cluster().map_or(Value::Null, |cluster| Value::Int(cluster.id().system_identifier()));
+    Ok(vec![vec![Value::Null, Value::Null, id, Value::Null]])
+})];
 
 pub(super) fn current_lsn(catalogs: &Catalogs) -> Result<Value> {
     let position = catalogs.system().cluster().map(|cluster| wait(cluster.current_lsn())).transpose()?;

@@ -1,5 +1,7 @@
-//! TimescaleDB's views of jobs, in their 2.13 shape. A policy of a continuous aggregate has the name of its view.
+//! TimescaleDB's views and tables of jobs. In the views, a policy of a continuous aggregate has the name of its view.
 
+use super::cells::int;
+use super::model::role_oid;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Interval, Row, Value};
@@ -37,36 +39,100 @@ fn next_start(job: &Job, history: &Option<History>) -> Option<i64> {
     history.as_ref().map_or(job.next_start_us, |history| history.next_start_us(job))
 }
 
+fn hypertable_id(table: Option<&TableDef>) -> Option<u32> {
+    Some(table?.hypertable.as_ref()?.id)
+}
+
+fn owner<'a>(job: &'a Job, table: Option<&'a TableDef>) -> Option<&'a String> {
+    job.own_place().map(|(_, owner)| owner).or(table.map(|table| &table.owner))
+}
+
+/// The columns that `jobs` and `bgw_job` share.
+fn settings(job: &Job, table: Option<&TableDef>) -> [(&'static str, Value); 13] {
+    let (schema, procedure) = job.procedure();
+    let (check_schema, check) = job.check().unzip();
+    let span = |span: catalog::Span| interval(span.months, span.days, span.micros);
+    [
+        ("application_name", Value::text(job.application_name())),
+        ("schedule_interval", span(job.schedule_interval)),
+        ("max_runtime", span(job.max_runtime)),
+        ("max_retries", Value::Int(job.max_retries.into())),
+        ("retry_period", span(job.retry_period)),
+        ("proc_schema", Value::text(schema)),
+        ("proc_name", Value::text(procedure)),
+        ("scheduled", Value::Bool(job.scheduled)),
+        ("fixed_schedule", Value::Bool(job.fixed_schedule)),
+        ("config", Value::opt_text(job.config(hypertable_id(table).unwrap_or(0)))),
+        ("initial_start", at(job.initial_start_us)),
+        ("check_schema", Value::opt_text(check_schema)),
+        ("check_name", Value::opt_text(check)),
+    ]
+}
+
 pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = entries(fill, catalog).into_iter().map(|(job, history, table)| {
-        let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
         let table = table.as_deref();
-        let owner = job.own_place().map(|(_, owner)| owner).or(table.map(|table| &table.owner));
-        let (schema, procedure) = job.procedure();
-        let (check_schema, check) = job.check().unzip();
-        let span = |span: catalog::Span| interval(span.months, span.days, span.micros);
-        fill.row([
-            ("job_id", Value::Int(job.id.into())),
-            ("application_name", Value::text(job.application_name())),
-            ("schedule_interval", span(job.schedule_interval)),
-            ("max_runtime", span(job.max_runtime)),
-            ("max_retries", Value::Int(job.max_retries.into())),
-            ("retry_period", span(job.retry_period)),
-            ("proc_schema", Value::text(schema)),
-            ("proc_name", Value::text(procedure)),
-            ("owner", Value::opt_text(owner)),
-            ("scheduled", Value::Bool(job.scheduled)),
-            ("fixed_schedule", Value::Bool(job.fixed_schedule)),
-            ("config", Value::opt_text(job.config(hypertable))),
+        fill.row(settings(&job, table).into_iter().chain([
+            ("job_id", int(job.id)),
+            ("owner", Value::opt_text(owner(&job, table))),
             ("next_start", at(next_start(&job, &history))),
-            ("initial_start", at(job.initial_start_us)),
             ("hypertable_schema", Value::opt_text(table.map(|table| &table.schema))),
             ("hypertable_name", Value::opt_text(table.map(|table| &table.name))),
-            ("check_schema", Value::opt_text(check_schema)),
-            ("check_name", Value::opt_text(check)),
+        ]))
+    });
+    rows.collect()
+}
+
+/// `bgw_job`. Scripts update all its rows, so it lacks the jobs that they cannot know of.
+pub(super) fn definitions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = entries(fill, catalog).into_iter().filter(|(job, ..)| job.is_of_timescaledb()).map(|(job, _, table)| {
+        let table = table.as_deref();
+        fill.row(settings(&job, table).into_iter().chain([
+            ("id", int(job.id)),
+            ("owner", int(owner(&job, table).map_or(0, |name| role_oid(catalog, name)))),
+            ("hypertable_id", hypertable_id(table).map_or(Value::Null, int)),
+            ("timezone", Value::opt_text(job.time_zone.as_ref())),
+        ]))
+    });
+    rows.collect()
+}
+
+/// `bgw_job_stat`. A run that a crash has ended counts as a failure, and durations are not added up.
+pub(super) fn counters(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let known = entries(fill, catalog).into_iter().filter(|entry| entry.0.is_of_timescaledb() && has_statistics(entry));
+    let rows = known.map(|(job, history, _)| {
+        let next_start = next_start(&job, &history);
+        let history = history.unwrap_or_default();
+        let (ended, is_idle) = (&history.ended, !history.running());
+        let finish = ended.last_start_us.zip(ended.last_duration_us).map(|(start, us)| start.saturating_add(us));
+        fill.row([
+            ("job_id", int(job.id)),
+            ("last_start", moment(history.last_start_us())),
+            ("last_finish", moment(finish.filter(|_| is_idle))),
+            ("next_start", moment(next_start.filter(|_| is_idle))),
+            ("last_successful_finish", moment(ended.last_success_us)),
+            ("last_run_success", Value::Bool(is_idle && ended.last_succeeded != Some(false))),
+            ("total_runs", count(history.runs_count())),
+            ("total_successes", count(ended.successes_count)),
+            ("total_failures", count(ended.failures_count)),
+            ("consecutive_failures", int(ended.failures_in_a_row)),
         ])
     });
     rows.collect()
+}
+
+/// Whether it has run, or knows when it will.
+fn has_statistics((job, history, _): &Entry) -> bool {
+    history.is_some() || job.next_start_us.is_some()
+}
+
+/// With TimescaleDB's "never".
+fn moment(us: Option<i64>) -> Value {
+    Value::Timestamp(us.unwrap_or(i64::MIN))
+}
+
+fn count(count: u64) -> Value {
+    Value::Int(i64::try_from(count).unwrap_or(i64::MAX))
 }
 
 /// The jobs of continuous aggregates.
@@ -90,10 +156,8 @@ pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
-/// Jobs that ran or know when they will.
 pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let known = |(job, history, _): &Entry| history.is_some() || job.next_start_us.is_some();
-    let rows = entries(fill, catalog).into_iter().filter(known).map(|(job, history, table)| {
+    let rows = entries(fill, catalog).into_iter().filter(has_statistics).map(|(job, history, table)| {
         let next_start = next_start(&job, &history);
         let history = history.unwrap_or_default();
         let status = match (history.running(), job.scheduled) {
@@ -103,10 +167,7 @@ pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
         };
         let ended = &history.ended;
         let outcome = ended.last_succeeded.map(|succeeded| if succeeded { "Success" } else { "Failed" });
-        let count = |count: u64| Value::Int(i64::try_from(count).unwrap_or(i64::MAX));
         let idle = job.scheduled && !history.running();
-        // TimescaleDB's "never".
-        let moment = |us: Option<i64>| Value::Timestamp(us.unwrap_or(i64::MIN));
         fill.row([
             ("hypertable_schema", Value::opt_text(table.as_ref().map(|table| &table.schema))),
             ("hypertable_name", Value::opt_text(table.as_ref().map(|table| &table.name))),
@@ -146,7 +207,7 @@ pub(super) fn runs(fill: &Filler, catalog: &dyn SystemCatalog, with_successes: b
     let mut rows = Vec::new();
     // The errors of a command may quote it, and only its owner may see that.
     for (job, history, table) in entries(fill, catalog).into_iter().filter(|(job, ..)| job.cron().is_none()) {
-        let hypertable = table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
+        let hypertable = hypertable_id(table.as_deref()).unwrap_or(0);
         for run in history.unwrap_or_default().log.iter().filter(|run| with_successes || run.error.is_some()) {
             let (code, message) = run.error.clone().unzip();
             let of_errors = [

@@ -70,7 +70,9 @@ pub(super) fn maker(def: &RelationDef) -> Option<Maker> {
             security::maker,
         ]),
         "information_schema" => first(&[standard::maker, sequences::maker, security::maker]),
-        "_timescaledb_catalog" => timescaledb_catalog::maker(&def.name),
+        "_timescaledb_catalog" | "_timescaledb_config" | "_timescaledb_internal" => {
+            timescaledb_catalog::maker(&def.name)
+        }
         schema => timescale::maker(schema, &def.name),
     }
 }

@@ -287,7 +287,7 @@ const SYSTEM_SCHEMAS: [(u32, &str); 3] = [
     (oids::INFORMATION_SCHEMA, "information_schema"),
 ];
 
-pub(super) const TIMESCALEDB_SCHEMAS: [(u32, &str); 7] = [
+pub(super) const TIMESCALEDB_SCHEMAS: [(u32, &str); 8] = [
     (oids::SERIATIM_INFORMATION, "seriatim_information"),
     (oids::TIMESCALEDB_INFORMATION, "timescaledb_information"),
     (oids::TIMESCALEDB_EXPERIMENTAL, "timescaledb_experimental"),
@@ -295,6 +295,7 @@ pub(super) const TIMESCALEDB_SCHEMAS: [(u32, &str); 7] = [
     (oids::TIMESCALEDB_INTERNAL, "_timescaledb_internal"),
     (oids::TIMESCALEDB_FUNCTIONS, "_timescaledb_functions"),
     (oids::TIMESCALEDB_OSM, "timescaledb_osm"),
+    (oids::TIMESCALEDB_CONFIG, "_timescaledb_config"),
 ];
 
 pub(super) fn system_schema_oid(name: &str) -> u32 {

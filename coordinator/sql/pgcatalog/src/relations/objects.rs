@@ -108,7 +108,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             What::View(_) => (false, catalog.triggered_view(class.oid).is_some()),
             _ => (false, false),
         };
-        let has_children = matches!(&class.what, What::Table(table) if catalog.chunks_count(table.id) > 0);
+        let has_children = matches!(&class.what, What::Table(table) if table.hypertable.is_some() && catalog.chunks_count(table.id) > 0);
         let set = [
             ("relnamespace", Value::Int(schema_oid(catalog, &class.schema))),
             ("relowner", Value::Int(role_oid(catalog, &class.owner))),

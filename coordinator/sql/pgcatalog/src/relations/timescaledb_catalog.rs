@@ -1,13 +1,19 @@
 //! The tables in which TimescaleDB keeps its hypertables, dimensions and chunks. Scripts read them, as in
-//! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`.
+//! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`. Those of jobs and aggregates are made beside their views.
+//!
+//! A table has the columns of all releases since 2.13, because programs choose them by the reported version.
 
 use super::Maker;
 use super::cells::int;
-use super::timescale::hypertables_of;
+use super::continuous::{self, tables_with_partials};
+use super::jobs;
 use crate::oids;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use definitions::{Hypertable, Ordering, TableDef};
+use proto::ColumnId;
+use std::sync::Arc;
 
 const FUNCTIONS: &str = "_timescaledb_functions";
 
@@ -18,12 +24,26 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "dimension_slice" => slices,
         "chunk" => chunks,
         "chunk_constraint" => constraints,
+        "compression_settings" => compression_settings,
+        "continuous_agg" => continuous::definitions,
+        "continuous_aggs_invalidation_threshold" => continuous::thresholds,
+        "continuous_aggs_materialization_invalidation_log" => continuous::invalidations,
+        "bgw_job" => jobs::definitions,
+        "bgw_job_stat" => jobs::counters,
         _ => return None,
     })
 }
 
+/// The users' hypertables, and those of partials.
+fn all_hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<(Arc<TableDef>, Hypertable)> {
+    let tables = tables_with_partials(&fill.selection, catalog).into_iter();
+    let mut all = tables.filter_map(|table| table.hypertable.clone().map(|own| (table, own))).collect::<Vec<_>>();
+    all.sort_by_key(|(_, own)| own.id);
+    all
+}
+
 fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_of(&fill.selection, catalog).into_iter().map(|(table, hypertable)| {
+    let rows = all_hypertables(fill, catalog).into_iter().map(|(table, hypertable)| {
         let copies = hypertable.distributed.then(|| int(hypertable.replication_factor));
         fill.row([
             ("id", int(hypertable.id)),
@@ -36,6 +56,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("chunk_sizing_func_name", Value::text("calculate_chunk_interval")),
             ("compression_state", int(i64::from(hypertable.compression.is_some()))),
             ("replication_factor", copies.unwrap_or(Value::Null)),
+            ("status", int(hypertable.status())),
         ])
     });
     rows.collect()
@@ -43,7 +64,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
+    for (table, hypertable) in all_hypertables(fill, catalog) {
         for (dimension, position) in hypertable.declared().zip(0..) {
             let Some(column) = table.column_by_id(dimension.column) else {
                 continue;
@@ -79,7 +100,7 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
+    for (table, hypertable) in all_hypertables(fill, catalog) {
         rows.extend(fill.selection.chunks(catalog, table.id).into_iter().map(|chunk| {
             fill.row([
                 ("id", int(chunk.id.0)),
@@ -88,6 +109,7 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("table_name", Value::text(chunk.name(&hypertable))),
                 ("status", int(i64::from(chunk.compressed))),
                 ("creation_time", Value::Timestamp(chunk.created_us)),
+                ("relid", int(oids::chunk(chunk.id))),
             ])
         }));
     }
@@ -97,7 +119,7 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// The range of time of each chunk, under the chunk's number. Hash slots are no ranges, so a space dimension has no slices.
 fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(&fill.selection, catalog) {
+    for (table, hypertable) in all_hypertables(fill, catalog) {
         rows.extend(fill.selection.chunks(catalog, table.id).into_iter().map(|chunk| {
             fill.row([
                 ("id", int(chunk.id.0)),
@@ -112,12 +134,34 @@ fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let chunks = hypertables_of(&fill.selection, catalog)
-        .into_iter()
-        .flat_map(|(table, _)| fill.selection.chunks(catalog, table.id));
+    let chunks =
+        all_hypertables(fill, catalog).into_iter().flat_map(|(table, _)| fill.selection.chunks(catalog, table.id));
     let rows = chunks.map(|chunk| {
         let name = Value::text(format!("constraint_{}", chunk.id));
         fill.row([("chunk_id", int(chunk.id.0)), ("dimension_slice_id", int(chunk.id.0)), ("constraint_name", name)])
     });
     rows.collect()
+}
+
+/// A row for each hypertable with compression, and for each of its compressed chunks. No second relation holds a chunk's compressed
+/// rows, so `compress_relid` is NULL.
+fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let list = |values: Vec<Value>| if values.is_empty() { Value::Null } else { Value::array(values) };
+    let mut rows = Vec::new();
+    for (table, hypertable) in all_hypertables(fill, catalog) {
+        let Some(compression) = &hypertable.compression else { continue };
+        let name = |id: ColumnId| Value::opt_text(table.column_by_id(id).map(|column| &column.name));
+        let of_order = |value: &dyn Fn(&Ordering) -> Value| list(compression.order_by.iter().map(value).collect());
+        let settings = [
+            ("segmentby", list(compression.segment_by.iter().copied().map(name).collect())),
+            ("orderby", of_order(&|by| name(by.column))),
+            ("orderby_desc", of_order(&|by| Value::Bool(by.descending))),
+            ("orderby_nullsfirst", of_order(&|by| Value::Bool(by.nulls_first))),
+        ];
+        let chunks = fill.selection.chunks(catalog, table.id).into_iter().filter(|chunk| chunk.compressed);
+        for oid in [table.id.0].into_iter().chain(chunks.map(|chunk| oids::chunk(chunk.id))) {
+            rows.push(fill.row(settings.iter().cloned().chain([("relid", int(oid))])));
+        }
+    }
+    rows
 }

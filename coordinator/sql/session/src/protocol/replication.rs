@@ -168,10 +168,8 @@ async fn check_transaction(txn: &mut TransactionState, snapshot: SlotSnapshot) -
 }
 
 async fn system(database: &str, cluster: &Cluster) -> Result<Outcome> {
-    // Clients read it as a signed number of 64 bits.
-    let id = u128::from_be_bytes(cluster.id().0) >> 65;
     let values = [
-        ("systemid", PgType::Text, Some(id.to_string())),
+        ("systemid", PgType::Text, Some(cluster.id().system_identifier().to_string())),
         ("timeline", PgType::Int4, Some("1".to_owned())),
         ("xlogpos", PgType::Text, Some(cluster.current_lsn().await?.to_string())),
         ("dbname", PgType::Text, Some(database.to_owned())),

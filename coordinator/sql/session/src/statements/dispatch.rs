@@ -2,7 +2,7 @@
 
 use super::cache::SharedPlan;
 use super::plan::{Plan, Typed};
-use super::{backup, control, copy, cursor_statements, ddl_statements, explain, prepared, schema_elements};
+use super::{backup, control, copy, cursor_statements, ddl_statements, explain, job_update, prepared, schema_elements};
 use crate::commands::{lock_table, notifications, setting_statements};
 use crate::dml;
 use crate::dml::erase::{self, AggregateDelete};
@@ -42,6 +42,12 @@ pub async fn prepare(
             Box::pin(AggregateDelete::new(session, delete, view, Arc::clone(variables), declared.to_vec())).await?;
         let params = Box::pin(delete.params(session)).await?;
         return Ok(Typed { params, columns: None, plan: Plan::Erase(Arc::clone(variables)) });
+    }
+    if let Statement::Update(update) = statement
+        && job_update::is_one(update)
+    {
+        let plan = Box::pin(job_update::prepare(session, update, variables, declared)).await?;
+        return Ok(Typed { params: plan.params(), columns: None, plan: Plan::JobUpdate(Arc::new(plan)) });
     }
     if statement.is_write() {
         let plan = write::prepare(session, statement, declared, variables, write::Way::Shortest).await?;
@@ -135,6 +141,7 @@ pub async fn execute(
         (Statement::Delete(delete), Some(Plan::Erase(variables))) => {
             Box::pin(erase::run(session, delete, variables, &prepared.params, &params)).await
         }
+        (_, Some(Plan::JobUpdate(plan))) => Box::pin(job_update::run(session, plan, &params)).await,
         (Statement::Explain(statement), Some(Plan::Explain(plan))) => {
             Box::pin(explain::run(session, statement, plan, &params)).await
         }

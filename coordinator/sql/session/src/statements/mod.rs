@@ -10,6 +10,7 @@ mod ddl_statements;
 pub mod dispatch;
 mod explain;
 pub mod gathered;
+mod job_update;
 pub mod members;
 pub mod plan;
 pub mod prepared;

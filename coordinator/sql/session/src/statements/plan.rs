@@ -26,6 +26,8 @@ pub enum Plan {
     Write(Arc<WritePlan>, Renewal<WritePlan>),
     /// A DELETE of a continuous aggregate is planned anew for each run, with these variables of its routine.
     Erase(Arc<binder::Variables>),
+    /// Of the query that an UPDATE of TimescaleDB's table of jobs stands for.
+    JobUpdate(Arc<QueryPlan>),
     With(Arc<dml::WithPlan>),
     Locking(Arc<LockingPlan>),
     Explain(Arc<ExplainPlan>),

@@ -12,7 +12,7 @@ use crate::state::session_state;
 use crate::target::ADDRESS;
 use datafusion::common::{Result, internal_err};
 use datafusion::execution::SessionState;
-use datafusion::logical_expr::{LogicalPlan, ident, lit, not};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, ident, lit, not};
 use definitions::continuous::ContinuousDef;
 use functions::error::from_datafusion;
 use functions::options::QueryMemory;
@@ -44,6 +44,8 @@ pub enum Maintenance {
     History,
     /// All columns of all partials in these spans.
     Stored(TimeRanges),
+    /// The start of the newest partial in these spans, if they have any.
+    Newest(TimeRanges),
     /// The live `partials` of some spans and the history of some, or else all imported and finished rows. Each has its address, its
     /// start, whether that is in `shown`, and then the columns of the view at [`Maintenance::key_positions`].
     Keys { partials: Option<(TimeRanges, TimeRanges)>, shown: TimeRanges },
@@ -107,6 +109,12 @@ impl Maintenance {
             Maintenance::Stored(spans) => {
                 let all = rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)?;
                 filtered(all, vec![is_partial()])
+            }
+            Maintenance::Newest(spans) => {
+                let all = rewriter.partials(aggregate, &layout, (spans, spans), HypertableProvider::new)?;
+                let start = ident(&layout.columns[Layout::START].0);
+                let starts = projected(filtered(all, vec![is_partial()])?, vec![start.clone()])?;
+                LogicalPlanBuilder::from(starts).sort([start.sort(false, true)])?.limit(0, Some(1))?.build()
             }
             Maintenance::Keys { partials, shown } => {
                 let keys = keys::plan(aggregate, &layout, (partials.as_ref(), shown), state, scope)?;

@@ -190,6 +190,8 @@ impl ColumnBuilder {
                 // `regproc` of nothing.
                 _ if text == "-" && self.ty != PgType::Oid => 0,
                 PgType::Regtype if let Some(built_in) = PgType::parse(text) => built_in.oid(),
+                // As in PostgreSQL 15, the full number of a transaction loses its upper half.
+                PgType::Xid if let Ok(number) = text.parse::<u64>() => number as u32,
                 _ => parse_oid(text, "oid")?,
             }),
             Values::Float4(builder) => builder.append_value(parse_float4(text)?),
