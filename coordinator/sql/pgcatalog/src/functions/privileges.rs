@@ -5,7 +5,7 @@ use super::session::{as_text, database_name};
 use crate::schema::column_of;
 use crate::value::Value;
 use crate::{Catalogs, quote_ident};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use types::PgType;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
@@ -82,7 +82,10 @@ fn securable(catalogs: &Catalogs, object: &str, given: &Value, column: Option<&V
     let text = given.as_str();
     let (relation, field, oid) = match (object, text.parse::<i64>()) {
         ("table" | "sequence" | "column" | "any column", _) => {
-            ("pg_class", "relname", catalogs.object_oid(&PgType::Regclass, text)?)
+            let oid = catalogs.object_oid(&PgType::Regclass, text)?;
+            // The hypertable of a continuous aggregate is another name for its view.
+            let aggregate = catalogs.system().state().and_then(|state| state.aggregate_in(TableId(oid as u32)));
+            ("pg_class", "relname", aggregate.map_or(oid, |aggregate| i64::from(aggregate.view.0)))
         }
         ("function", _) => ("pg_proc", "proname", catalogs.object_oid(&PgType::Regproc, text)?),
         ("type", _) => {

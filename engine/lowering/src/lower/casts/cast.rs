@@ -107,6 +107,11 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
                 _ => through_text(text),
             }
         }
+        // The full number of a transaction is a text here, and an `xid` is its lower half.
+        (PgType::Text, PgType::Xid) => {
+            let operands = vec![convert(value, &DataType::Int64, context)?, Value::literal(1_i64 << 32)];
+            convert(computed("int_mod", operands, context)?, &wanted, context)
+        }
         (PgType::Int4 | PgType::Int8, PgType::Bit(length)) => {
             let length = Value::literal(i64::from(length.unwrap_or(1)));
             computed("bits_of_integer", vec![convert(value, &DataType::Int64, context)?, length], context)
