@@ -1,5 +1,6 @@
 //! Every replica has indexes, which the tables do not declare. They are built amid all faults, and some scans are repeated through them.
 
+use crate::executor::percent;
 use crate::tables::{ORIGIN, SINGLE, rows};
 use arrow::array::RecordBatch;
 use proto::{ColumnId, ColumnPredicate, IndexKey, IndexList, KeyPart, PredicateKind, Scalar};
@@ -7,8 +8,11 @@ use storage::{ScanRequest, Store};
 
 const VALUE: ColumnId = ColumnId(3);
 
-/// Returns how many files it has built.
+/// Returns how many files it has built. It mostly does nothing, so that scans also meet segments without an index.
 pub fn build(store: &Store) -> usize {
+    if percent(75) {
+        return 0;
+    }
     let keys = vec![IndexKey { parts: [ORIGIN, VALUE].map(KeyPart::Column).to_vec(), is_probed: false }];
     store.set_indexes(IndexList { tables: vec![(keys, store.chunks())], ..IndexList::default() }, &|_| None);
     store.index_due().unwrap_or(0)
