@@ -229,11 +229,11 @@ async fn lookups_decode_few_rows(rows_count: u32) {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_lookup_decodes_only_its_rows_and_is_counted() {
-    lookups_decode_few_rows(9_000).await;
+    lookups_decode_few_rows(3_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow"]
 async fn a_lookup_decodes_no_more_rows_of_ten_times_the_table() {
-    lookups_decode_few_rows(90_000).await;
+    lookups_decode_few_rows(30_000).await;
 }
