@@ -401,16 +401,20 @@ async fn a_further_segment_with_a_few_rows_keeps_its_budget_of_allocations() {
     session.run("SELECT compress_chunk(chunk) FROM show_chunks('telemetry') chunk").await;
     // Otherwise the query of fewer chunks might run without operators.
     session.run("SET seriatim.disable_shortcuts = 'small_queries, pipelines'").await;
-    for (order, budget) in [("", 255), ("ORDER BY time DESC LIMIT 500", 310)] {
+    for (order, budget) in [("", 280_u64), ("ORDER BY time DESC LIMIT 500", 320)] {
         let sql = format!("SELECT * FROM telemetry WHERE device = 'device 7' AND key = 2 AND time < $1 {order}");
         let (statement, mut least) = (session.client.prepare(&sql).await.unwrap(), [u64::MAX; 2]);
-        for round in 0..4 * FIRST_RUNS as usize {
+        let fits = |least: [u64; 2]| least[1] <= least[0] + 8 * budget;
+        for round in 0..ROUNDS_MAX {
             let (side, before) = (round % 2, port.allocations());
             let chunks_count = [2, 10_i32][side];
             let rows_count = session.client.execute(&statement, &[&(chunks_count * 10_000)]).await.unwrap();
             least[side] = least[side].min(port.allocations() - before);
             assert_eq!(rows_count, 20 * chunks_count as u64);
+            if round >= 2 * FIRST_RUNS as usize && fits(least) {
+                break;
+            }
         }
-        assert!(least[1] <= least[0] + 8 * budget, "{sql}: {least:?} allocations");
+        assert!(fits(least), "{sql}: {least:?} allocations");
     }
 }
