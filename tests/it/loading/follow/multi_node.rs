@@ -1,7 +1,7 @@
 //! Moves from TimescaleDB 2.13 with an access node and two data nodes. `SERIATIM_MULTI_NODE` names the folder of its PostgreSQL's programs.
 
 use super::Move;
-use crate::cluster::{Cluster, Member, Polling, Session, Shape, connect, free_addrs, required, scratch_dir, stdout_of};
+use crate::cluster::{Cluster, Member, Polling, Shape, connect, free_addrs, required, scratch_dir, stdout_of};
 use crate::loading::import_database::Sides;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -117,7 +117,8 @@ fn is_root() -> bool {
 }
 
 /// Inserts, updates and deletes on both data nodes in each transaction. Those fail while a data node is down.
-async fn write(session: Session, is_over: Arc<AtomicBool>) {
+async fn write(config: Config, is_over: Arc<AtomicBool>) {
+    let mut session = connect(&config).await.unwrap();
     let (start, mut polling) = (session.value("SELECT current_date - 2").await, Polling::with_pause_ms(100, 3600));
     for n in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
         // TimescaleDB changes no rows unless constants exclude the compressed chunks.
@@ -135,7 +136,11 @@ async fn write(session: Session, is_over: Arc<AtomicBool>) {
         if n % 50 == 49 {
             statements += &format!("; DELETE FROM events WHERE {recent} AND n = {}", n - 5);
         }
-        let _ = session.try_rows(&statements).await;
+        if let Err(error) = session.try_rows(&statements).await {
+            // A session of the access node may not recover from the loss of a data node.
+            println!("the writer: {error:?}");
+            session = connect(&config).await.unwrap_or(session);
+        }
         polling.pause(|| "the move takes too long".to_owned()).await;
     }
 }
@@ -183,7 +188,7 @@ async fn a_cluster_without_writers_is_imported_in_one_run() {
 async fn rows_and_aggregates_are_equal_after_writes_housekeeping_and_kills() {
     let source = MultiNode::start().await;
     let (mut it, is_over) = (source.target().await, Arc::new(AtomicBool::new(false)));
-    let writer = tokio::spawn(write(connect(&source.config(0)).await.unwrap(), Arc::clone(&is_over)));
+    let writer = tokio::spawn(write(source.config(0), Arc::clone(&is_over)));
     it.follow("");
     it.until("the comparison", async |it| it.said().contains("all rows are compared")).await;
     assert!(it.said().contains("public.daily: filled"), "{}", it.said());
