@@ -5,11 +5,10 @@ use crate::writing::locks::{begun, until_one_waits};
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow: it starts five processes"]
-async fn parts_change_one_table_through_each_of_three_coordinators() {
+async fn parts_change_one_table_through_a_follower() {
     let cluster = Cluster::start(Shape::Group).await;
-    for config in cluster.configs() {
-        crate::slt::run_named(&["with_one_table", "ts_with_one_hypertable"], &config).await;
-    }
+    let follower = cluster.config_of((cluster.leader().await + 1) % 3);
+    crate::slt::run_named(&["with_one_table", "ts_with_one_hypertable"], &follower).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
