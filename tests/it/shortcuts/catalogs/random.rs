@@ -165,7 +165,7 @@ async fn check_columns(session: &Session, dice: &Dice, percent: usize) {
                     None => assert!(is_nullable, "{sql}"),
                 }
             }
-            let cast = if ["hypertable", "chunk"].contains(&column) { "::regclass" } else { "" };
+            let cast = if ["hypertable", "chunk", "relid"].contains(&column) { "::regclass" } else { "" };
             for (value, expected) in groups.iter().filter(|_| dice.percent(percent)) {
                 let equal = format!("{sql} AND {column} = '{value}'{cast}");
                 assert_eq!(sorted(session, &equal).await, *expected, "{equal}");
