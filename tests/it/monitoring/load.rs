@@ -26,14 +26,15 @@ async fn any_server_tells_which_tenant_has_caused_the_load_on_all() {
     let (mut machines, [leader, here, there]) = Machines::three(&[]).await;
     let operator = connect(&machines.config(here)).await.unwrap();
     operator.run(TABLES).await;
+    // A session's first statement also pays for its login.
+    let seconds_before = processor_seconds(&machines);
     let (web, jobs) = (tenant(&machines, leader, "acme", "web").await, tenant(&machines, there, "acme", "jobs").await);
     let other = tenant(&machines, there, "globex", "web").await;
-    let seconds_before = processor_seconds(&machines);
     for session in [&web, &jobs, &jobs] {
         session.run(REPORT).await;
     }
     let all_ms = 1e3 * (processor_seconds(&machines) - seconds_before);
-    other.run("SELECT pg_sleep(0.15), 'a secret'").await;
+    other.run("SELECT pg_sleep(0.5), 'a secret'").await;
     assert_eq!(other.code("SELECT pg_sleep(0.15), 1 / (random() * 0)::int").await, "22012");
     other.run("INSERT INTO readings VALUES ('2025-01-01', 1, 0)").await;
 
@@ -45,7 +46,7 @@ async fn any_server_tells_which_tenant_has_caused_the_load_on_all() {
                      WHERE role_name <> 'postgres' ORDER BY 1, 2";
     assert_eq!(operator.lines(consumers).await, ["acme|jobs|2|6000|t", "acme|web|1|3000|t", "globex|web|2|0|t"]);
     let slow = "SELECT usename, application_name, server FROM seriatim_information.slow_queries \
-                WHERE query LIKE '%''a secret''' AND succeeded AND duration_ms >= 150 AND cpu_ms < duration_ms - 100";
+                WHERE query LIKE '%''a secret''' AND succeeded AND duration_ms >= 500 AND cpu_ms < duration_ms - 100";
     assert_eq!(operator.lines(slow).await, [format!("globex|web|{}", there + 1)]);
     assert!(sample(&metrics(&machines, here), "process_resident_memory_bytes").unwrap() > 1e6);
 
