@@ -84,8 +84,10 @@ fn write_segment(
     frames: &mut Frames,
     check: &dyn Fn() -> Result<()>,
 ) -> Result<Footer> {
-    let (record, ids) = (&segment.record, indexer.columns());
-    let mut classes = vec![None; parts_of(&indexer.key).len()];
+    // The keys of a segment that is older than a column end before the part that reads it.
+    let parts_count = indexer.parts_within(&|id| segment.field(id).is_some()).max(1);
+    let (record, ids) = (&segment.record, indexer.columns(parts_count));
+    let mut classes = vec![None; parts_count];
     let columns = ids.iter().map(|id| Some(ScanColumn { id: *id, field: segment.field(*id)?, missing: None }));
     let has_tree = !repeats_order(record, &indexer.key);
     let contents = Contents { has_tree, has_filter: is_probed(&indexer.key) && (has_tree || !is_dense(record)) };

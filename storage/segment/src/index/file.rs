@@ -28,7 +28,7 @@ pub(super) struct Footer {
     /// That of the checksums. It tells the files of different segments and keys apart.
     pub seed: u32,
     pub rows_count: u32,
-    /// Of each part. `None` if it has no value that could be of another class than a bound.
+    /// Of each part that its keys have. `None` if it has no value that could be of another class than a bound.
     pub classes: Vec<Option<Class>>,
     /// Otherwise the segment is sorted by the key, and the file has at most a filter.
     pub has_tree: bool,

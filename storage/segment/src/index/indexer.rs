@@ -77,21 +77,20 @@ impl Indexer {
         is_plain(&self.key)
     }
 
-    /// Those that it reads, each once.
-    pub(super) fn columns(&self) -> Vec<ColumnId> {
-        let mut all = Vec::new();
-        for source in &self.sources {
-            match source {
-                Source::Column(column) => all.push(*column),
-                Source::Maker(_, columns) => all.extend(columns.iter().map(|(column, _)| *column)),
-            }
-        }
+    /// How many of its first parts read only columns that the rows have.
+    pub(super) fn parts_within(&self, has_column: &dyn Fn(ColumnId) -> bool) -> usize {
+        self.sources.iter().take_while(|source| source.columns().into_iter().all(has_column)).count()
+    }
+
+    /// Those that so many of its first parts read, each once.
+    pub(super) fn columns(&self, parts_count: usize) -> Vec<ColumnId> {
+        let mut all = self.sources[..parts_count].iter().flat_map(Source::columns).collect::<Vec<_>>();
         all.sort_unstable();
         all.dedup();
         all
     }
 
-    /// Pushes the keys of the next rows. `classes` has that of each part, once one of its values has been seen.
+    /// Pushes the keys of the next rows. `classes` has an entry for each part that they are to have, which is set once one of its values has been seen.
     pub(super) fn add(
         &self,
         columns: Columns<'_>,
@@ -99,7 +98,8 @@ impl Indexer {
         classes: &mut [Option<Class>],
         sorter: &mut Sorter<'_>,
     ) -> Result<()> {
-        let arrays = self.sources.iter().map(|source| source.values(columns).filter(|all| all.len() == rows.len()));
+        let sources = &self.sources[..classes.len()];
+        let arrays = sources.iter().map(|source| source.values(columns).filter(|all| all.len() == rows.len()));
         let Some(arrays) = arrays.collect::<Option<Vec<_>>>() else { return sorter.push(&[], rows) };
         let mut values_of = |part: usize, array: &ArrayRef| {
             Values::of(array).filter(|values| *classes[part].get_or_insert(values.class()) == values.class())
@@ -129,6 +129,13 @@ impl Indexer {
 }
 
 impl Source {
+    fn columns(&self) -> Vec<ColumnId> {
+        match self {
+            Source::Column(column) => vec![*column],
+            Source::Maker(_, wanted) => wanted.iter().map(|(column, _)| *column).collect(),
+        }
+    }
+
     fn values(&self, columns: Columns<'_>) -> Option<ArrayRef> {
         match self {
             Source::Column(column) => columns(*column),

@@ -242,6 +242,11 @@ impl KeyRanges {
         }
     }
 
+    /// How many parts the keys must have.
+    pub(super) fn parts_used(&self) -> usize {
+        self.parts_count + usize::from(!self.low.is_empty())
+    }
+
     /// The first key of a prefix's range, and a key just after its last.
     pub(super) fn ends(&self, prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
         ([prefix, self.low.as_slice()].concat(), [prefix, self.high.as_slice(), [AFTER_PARTS].as_slice()].concat())

@@ -52,7 +52,11 @@ impl Lookups {
 impl KeyRanges {
     /// `None` if the rows have none that can compare these keys.
     pub(super) fn index_in(&self, indexes: IndexAt<'_>) -> Option<Arc<SortedIndex>> {
-        indexes(self.index).filter(|index| index.footer.has_tree && index.footer.compares_with(&self.classes))
+        indexes(self.index).filter(|index| index.footer.has_tree && self.is_served_by(index))
+    }
+
+    fn is_served_by(&self, index: &SortedIndex) -> bool {
+        self.parts_used() <= index.footer.classes.len() && index.footer.compares_with(&self.classes)
     }
 }
 
@@ -93,7 +97,7 @@ impl Search<'_> {
     fn locate_keys(&self, all: &[&KeyRanges]) -> Option<Located> {
         let index = all[0].index_in(self.indexes)?;
         let keys_max = FEW_KEYS.max(self.rows_count / KEY_ROWS);
-        let is_usable = |it: &&KeyRanges| it.prefixes.0.len() <= keys_max && index.footer.compares_with(&it.classes);
+        let is_usable = |it: &&KeyRanges| it.prefixes.0.len() <= keys_max && it.is_served_by(&index);
         (all.len() <= RANGES_PER_KEY * keys_max && all.iter().all(is_usable)).then_some(())?;
         let (mut reader, mut ordinals) = (Reader::new(&index, self.tally), Vec::new());
         ordinals.push(0..index.footer.unknown_count);
