@@ -203,7 +203,7 @@ async fn lookups_decode_few_rows(rows_count: u32) {
     let [by_email, by_tags, all] = scans_counts(&session).await;
     session.run("PREPARE one(text) AS SELECT id FROM people WHERE lower(email) = lower($1)").await;
     for id in 0..6 {
-        assert_eq!(session.number(&format!("EXECUTE one('U{id}@X')")).await, id);
+        assert_eq!(session.value(&format!("EXECUTE one('U{id}@X')")).await, id.to_string());
     }
     assert_eq!(session.number("SELECT count(*) FROM people WHERE email LIKE '%U77@%'").await, 1);
     assert_eq!(scans_counts(&session).await, [by_email + 6, by_tags, all + 6]);
