@@ -169,7 +169,7 @@ async fn remove_slots(source: &SourceDatabase, ledger: &Ledger, args: &Import) -
         say(&match removed.await {
             Ok(()) => format!("the slot {slot} on the data node {name} is dropped\n"),
             Err(error) => format!(
-                "note: the data node {name} may keep its WAL until you run SELECT pg_drop_replication_slot('{slot}') there: {}\n",
+                "note: the data node {name} may keep its WAL until you run SELECT pg_catalog.pg_drop_replication_slot('{slot}') there: {}\n",
                 printable(&format!("{error:#}"))
             ),
         });

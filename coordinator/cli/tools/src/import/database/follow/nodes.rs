@@ -14,7 +14,7 @@ const NODES: &str = "SELECT srvname::text AS name, options ->> 'host' AS host, (
         options ->> 'dbname' AS database, coalesce((options ->> 'available')::bool, true) AS is_available, rolsuper AS is_trusted, \
         (SELECT extnamespace::regnamespace::text FROM pg_extension WHERE extname = 'timescaledb') AS schema \
     FROM pg_foreign_server JOIN pg_foreign_data_wrapper w ON w.oid = srvfdw JOIN pg_roles r ON r.oid = srvowner, \
-        LATERAL (SELECT jsonb_object_agg(option_name, option_value) FROM pg_options_to_table(srvoptions)) AS own (options) \
+        LATERAL (SELECT pg_catalog.jsonb_object_agg(option_name, option_value) FROM pg_catalog.pg_options_to_table(srvoptions)) AS own (options) \
     WHERE fdwname = 'timescaledb_fdw' ORDER BY 1";
 
 /// It differs between any two databases, also between a server and its copy.
