@@ -82,7 +82,7 @@ async fn instant_migrations_need_no_data_node() {
         .await;
     let rows = "SELECT source, mail, price, seen, tags, state, count(*) FROM readings WHERE meter = 'a' GROUP BY 1, 2, 3, 4, 5, 6";
     assert_eq!(session.lines(rows).await, ["api|A@b|1.50|2026-01-01 12:00:00+00|{x}|on|5"]);
-    assert_eq!(session.number("SELECT sum(sum) FROM daily WHERE time_bucket < '2026-01-03'").await, 4);
+    assert_eq!(session.number("SELECT sum(sum)::bigint FROM daily WHERE time_bucket < '2026-01-03'").await, 4);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
