@@ -17,7 +17,7 @@ use std::time::Duration;
 /// How long work may compute in place, or wait for a lock. Tests run unoptimized code on a busy machine, so they need more
 /// time to take the same way.
 pub const TIME_MAX: Threshold<Duration> =
-    Threshold { usual: Duration::from_millis(1), in_tests: Duration::from_millis(8) };
+    Threshold { usual: Duration::from_millis(1), in_tests: Duration::from_millis(24) };
 
 #[derive(Clone, Copy)]
 enum Mode {

@@ -4,6 +4,7 @@
 
 use exec::fragment::metrics::FragmentMetrics;
 use parking_lot::Mutex;
+use proto::test_mode::Threshold;
 use std::sync::Arc;
 
 /// Answers of nodes that read few rows, one after the other, before the next run is expected to be such.
@@ -15,7 +16,8 @@ const FEW_SCANNED_ROWS: u64 = 4 * FEW_ROWS;
 
 /// An answer of this size and time could have come whole, with room to spare (`FragmentRequest::is_brief`).
 const BRIEF_BYTES: u64 = 128 << 10;
-const BRIEF_US: u64 = 10_000;
+/// Tests run unoptimized code on a busy machine.
+const BRIEF_US: Threshold<u64> = Threshold { usual: 10_000, in_tests: 30_000 };
 
 pub(super) fn has_few_rows(metrics: &FragmentMetrics) -> bool {
     let yields_few = metrics.operators.iter().filter_map(|operator| operator.rows).all(|rows| rows <= FEW_ROWS);
@@ -58,7 +60,7 @@ impl Load {
             true => Seen {
                 small: seen.small.saturating_add(1),
                 chunks: seen.chunks.max(chunks),
-                is_brief: bytes <= BRIEF_BYTES && metrics.elapsed_us <= BRIEF_US,
+                is_brief: bytes <= BRIEF_BYTES && metrics.elapsed_us <= BRIEF_US.get(),
             },
             false => Seen::default(),
         };
