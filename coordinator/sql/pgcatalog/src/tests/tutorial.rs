@@ -88,8 +88,11 @@ fn every_relation_can_be_read() {
     let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
     assert!(relation(Some("public"), "conditions", None, &catalogs).is_none());
     for def in schema::relations() {
-        let Some(Relation::Catalog(table)) = relation(Some(&def.schema), &def.name, None, &catalogs) else {
-            panic!("{}", def.name)
+        let table = match relation(Some(&def.schema), &def.name, None, &catalogs) {
+            Some(Relation::Catalog(table)) => table,
+            // It reads the rows of aggregates, so only a server can run it. The SQL scripts do that.
+            Some(Relation::Query(_)) if def.name == "continuous_aggs_watermark" => continue,
+            _ => panic!("{}", def.name),
         };
         table.rows(&(0..table.schema().fields().len()).collect::<Vec<_>>(), None).unwrap();
     }
