@@ -21,6 +21,7 @@ mod copies;
 mod disks;
 mod flight_tickets;
 mod imports;
+mod index_scans;
 mod node;
 mod peers;
 mod queries;

@@ -5,6 +5,7 @@ use crate::copies::Copies;
 use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::imports::Imports;
+use crate::index_scans::IndexScans;
 use crate::queries::Queries;
 use crate::votes::Votes;
 use arrow::datatypes::SchemaRef;
@@ -68,6 +69,7 @@ pub struct Node {
     resolver: Arc<Resolve<'static>>,
     offers: Offers,
     votes: Arc<Votes>,
+    index_scans: Arc<IndexScans>,
     pub(crate) imports: Arc<Imports>,
     pub(crate) copies: Arc<Copies>,
     flight_addr: OnceLock<String>,
@@ -96,10 +98,11 @@ impl Node {
         if options.spill_bytes_max > 0 {
             engine.spill = Some(Spill::open(&dir.join("spill"), options.spill_bytes_max)?);
         }
-        let executor = Executor::new(Arc::new(Chunks(Arc::clone(&store))), Arc::clone(&clock), &engine);
+        let chunks = Chunks { store: Arc::clone(&store), index_scans: Arc::default() };
+        let (index_scans, resolver) = (Arc::clone(&chunks.index_scans), Resolver::new(Arc::new(chunks.clone())));
+        let executor = Executor::new(Arc::new(chunks), Arc::clone(&clock), &engine);
         let copies = Arc::new(Copies::new(Arc::clone(&clock), rng, Arc::clone(&publishers)));
         let executor = executor.with_publishers(publishers);
-        let resolver = Resolver::new(Arc::new(Chunks(Arc::clone(&store))));
         let resolver = Arc::new(move |txn, change: &ChunkWrite| resolver.resolve(txn, change));
         let offers = Offers::new(engine.memory_bytes, Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, Arc::clone(&clock))
@@ -112,6 +115,7 @@ impl Node {
             resolver,
             offers,
             votes: Arc::default(),
+            index_scans,
             imports: Arc::default(),
             copies,
             flight_addr: OnceLock::new(),
@@ -434,7 +438,8 @@ impl NodeChunks for Node {
     }
 
     async fn index_sizes(&self, chunks: Vec<ReplicaId>) -> Result<Vec<proto::IndexSize>> {
-        self.stored(move |store| Ok(store.index_sizes(chunks))).await
+        let scans = self.index_scans.of(&chunks);
+        self.stored(move |store| Ok([store.index_sizes(chunks), scans].concat())).await
     }
 
     async fn changed_series(&self, request: ChangesRequest) -> Result<Vec<ChangedSeries>> {

@@ -105,12 +105,15 @@ pub struct IndexList {
     pub is_partial: bool,
 }
 
-/// The size of a replica's files for one key.
+/// The size of a replica's files for one key, and their use. Several entries for one key add up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexSize {
     pub replica: ReplicaId,
     pub key: IndexKey,
     pub bytes: u64,
+    /// The scans that it has served since the node started.
+    #[serde(default)]
+    pub scans: u64,
 }
 
 #[cfg(test)]

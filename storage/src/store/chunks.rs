@@ -10,7 +10,7 @@ use super::state::Chunk;
 use crate::error::{Result, StorageError};
 use crate::manifest::{Edit, deletes};
 use proto::failpoint::Bug;
-use proto::{ChunkStats, CommitSeq, ReplicaId};
+use proto::{ChunkStats, ColumnId, CommitSeq, ReplicaId};
 use segment::Segment;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -82,6 +82,11 @@ impl Store {
         let mut chunks = self.core.state.lock().chunks.walk().map(|(id, _)| id).collect::<Vec<_>>();
         chunks.sort();
         chunks
+    }
+
+    /// Those of its [`proto::ChunkLayout`].
+    pub fn sort_and_time(&self, chunk: ReplicaId) -> Option<(Vec<ColumnId>, Option<ColumnId>)> {
+        self.core.state.lock().chunks.get(&chunk).map(|chunk| (chunk.layout.sort.clone(), chunk.layout.time))
     }
 
     pub fn is_dropped(&self, chunk: ReplicaId) -> bool {

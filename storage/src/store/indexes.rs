@@ -143,7 +143,7 @@ impl Store {
                 *sizes.entry((id, index.key().clone())).or_default() += index.bytes();
             }
         }
-        sizes.into_iter().map(|((replica, key), bytes)| IndexSize { replica, key, bytes }).collect()
+        sizes.into_iter().map(|((replica, key), bytes)| IndexSize { replica, key, bytes, scans: 0 }).collect()
     }
 }
 

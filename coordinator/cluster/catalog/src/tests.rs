@@ -412,7 +412,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     let mut plain = TableDef::clone(&table);
     (plain.hypertable, plain.keys[0].kind) = (None, KeyKind::Primary);
     plain.keys[0].columns = vec![ColumnId(2)];
-    assert_eq!((plain.layout().sort, plain.index_keys(None).len()), (vec![ColumnId(2)], 1));
+    assert_eq!((plain.layout().sort, plain.index_keys(None, None).len()), (vec![ColumnId(2)], 1));
     table.keys.clear();
     assert_eq!(table.layout().sort, [ColumnId(1)]);
 }

@@ -5,9 +5,10 @@ use catalog::{CatalogState, Tag};
 use definitions::ChunkDef;
 use gateway::Cluster;
 use parking_lot::Mutex;
-use proto::{ChunkId, ChunkStats, IndexSize, ReplicaId, TableId};
+use proto::{ChunkId, ChunkStats, IndexSize, KeyPart, ReplicaId, TableId};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use types::Collation;
 
 /// A statement about so many tables never asks about others.
 const FEW_TABLES: usize = 8;
@@ -46,10 +47,31 @@ impl Statistics {
 
     /// The bytes that the index with this oid, or all indexes, take for one of the chunk's replicas.
     pub fn index_bytes(&self, chunk: &ChunkDef, replica: ReplicaId, oid: Option<u32>) -> u64 {
-        let keys = self.catalog.table_by_id(chunk.table).map(|table| table.index_keys(oid)).unwrap_or_default();
-        if keys.is_empty() {
-            return 0;
+        let keys = self.catalog.table_by_id(chunk.table).map(|table| table.index_keys(oid, self.collation()));
+        let Some(keys) = keys.filter(|keys| !keys.is_empty()) else { return 0 };
+        let is_own = |size: &IndexSize| keys.iter().any(|key| key.parts == size.key.parts);
+        self.sizes(chunk, replica).into_iter().filter(is_own).map(|size| size.bytes).sum()
+    }
+
+    /// As `SystemCatalog::index_scans`.
+    pub fn index_scans(&self, table: TableId, index: Option<&str>) -> Option<u64> {
+        let table = self.catalog.table_by_id(table)?;
+        let (mut names, implied) = (table.index_names(self.collation()), table.default_indexes());
+        if table.keys.is_empty() && table.indexes.is_empty() && implied.is_empty() {
+            return None;
         }
+        for (name, columns) in implied {
+            names.entry(vec![KeyPart::Column(columns[0])]).or_insert(name);
+        }
+        let is_own =
+            |size: &IndexSize| names.get(&size.key.parts).is_some_and(|name| index.is_none_or(|it| it == name));
+        let chunks = self.catalog.chunks(table.id).iter();
+        let sizes =
+            chunks.flat_map(|chunk| chunk.replicas.iter().flat_map(move |replica| self.sizes(chunk, replica.id)));
+        Some(sizes.filter(is_own).map(|size| size.scans).sum())
+    }
+
+    fn sizes(&self, chunk: &ChunkDef, replica: ReplicaId) -> Vec<IndexSize> {
         let mut known = self.index_sizes.lock();
         if let Some(chunks) = self.next_question(chunk, &mut known) {
             for size in tokio::task::block_in_place(|| wait(self.cluster.nodes().index_sizes(chunks.iter().collect())))
@@ -57,14 +79,11 @@ impl Statistics {
                 known.said.entry(size.replica).or_default().push(size);
             }
         }
-        known
-            .said
-            .get(&replica)
-            .into_iter()
-            .flatten()
-            .filter(|size| keys.contains(&size.key))
-            .map(|size| size.bytes)
-            .sum()
+        known.said.get(&replica).cloned().unwrap_or_default()
+    }
+
+    fn collation(&self) -> Option<Collation> {
+        self.catalog.default_collation(&self.database)
     }
 
     /// The same for one of its replicas that are in sync.

@@ -323,6 +323,10 @@ pub trait SystemCatalog: Send + Sync {
     fn index_bytes(&self, _table: TableId, _oid: u32) -> u64 {
         0
     }
+    /// The scans that the index of this name, or any index, has served. `None` if the table has no index.
+    fn index_scans(&self, _table: TableId, _index: Option<&str>) -> Option<u64> {
+        None
+    }
     /// The rows of the tables and chunks with these oids. Those that a node fails to count are left out.
     fn row_counts(&self, _oids: &[u32]) -> HashMap<u32, u64> {
         HashMap::new()

@@ -7,7 +7,7 @@ use super::{lookups, relations};
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use planner::{CatalogTable, Effort, Key, Relation};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use std::sync::Arc;
 use types::PgType;
 
@@ -88,11 +88,24 @@ impl Table {
         super::column(&values.collect::<Vec<_>>(), ty)
     }
 
+    /// `idx_scan`, for which the nodes are asked in the same way. It is not kept for each transaction.
+    fn index_scans(&self, part: &Part, ty: &PgType) -> Result<ArrayRef> {
+        let name_at = self.def.columns.iter().position(|column| column.name == "indexrelname");
+        let values = part.rows.iter().map(|row| {
+            let table = TableId(row[0].as_int().unwrap_or(0) as u32);
+            let scans = self.catalogs.system().index_scans(table, name_at.map(|at| row[at].as_str()));
+            scans.map_or(Value::Null, |scans| Value::Int(scans as i64))
+        });
+        super::column(&values.collect::<Vec<_>>(), ty)
+    }
+
     fn array(&self, part: &Part, column: usize) -> Result<ArrayRef> {
         let Some(position) = column.checked_sub(self.def.columns.len()) else {
             let own = &self.def.columns[column];
             return if matches!(own.name.as_str(), "reltuples" | "n_live_tup") {
                 self.row_counts(part, &own.ty)
+            } else if own.name == "idx_scan" && !self.def.name.starts_with("pg_stat_xact") {
+                self.index_scans(part, &own.ty)
             } else {
                 part.array(self.def, column)
             };

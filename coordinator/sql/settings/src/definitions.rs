@@ -96,8 +96,7 @@ pub const NEW_SERIES_PER_HOUR: &str = "seriatim.new_series_per_hour";
 /// `off`: a drop of chunks reads and writes no rows, and continuous aggregates keep only what they have stored.
 pub const REFRESH_BEFORE_DROP: &str = "seriatim.refresh_before_drop";
 
-/// It takes the place of a database's locale.
-pub const DEFAULT_COLLATION: &str = "seriatim.default_collation";
+pub use ::definitions::DEFAULT_COLLATION;
 
 /// `off`: sub-queries do not become joins.
 const UNNEST: &str = "seriatim.unnest";

@@ -59,7 +59,7 @@ pub use demand::Demand;
 pub use hypertable::{Compression, Dimension, DimensionKind, Hypertable, Ordering, SpaceDimension};
 pub use index_recipe::{IndexRecipe, RecipeForm};
 pub use publishing::{Membership, Publishing, ReplicaIdentity};
-pub use settings::{AggregateUse, Settings, Shuffling};
+pub use settings::{AggregateUse, DEFAULT_COLLATION, Settings, Shuffling};
 pub use shared::{SharedMap, SharedSet};
 pub use table::{ColumnDef, ColumnSource, ForeignKeyDef, KeyDef, KeyKind, ReferenceAction, TableDef};
 pub use table_chunks::{Slices, TableChunks};

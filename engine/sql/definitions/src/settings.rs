@@ -3,6 +3,9 @@
 use proto::{MemoryQuota, Result, Shortcuts};
 use types::{Collation, Styles, TimeContext, TimeZone};
 
+/// The setting that takes the place of a database's locale.
+pub const DEFAULT_COLLATION: &str = "seriatim.default_collation";
+
 /// Which joins have their rows sent from node to node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Shuffling {

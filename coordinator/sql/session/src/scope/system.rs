@@ -351,6 +351,10 @@ impl SystemCatalog for System {
         self.catalog.chunks(table).iter().map(|chunk| self.statistics.chunk_index_bytes(chunk, Some(oid))).sum()
     }
 
+    fn index_scans(&self, table: TableId, index: Option<&str>) -> Option<u64> {
+        self.statistics.index_scans(table, index)
+    }
+
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
         Bytes {
             table: self.statistics.chunk_stats(chunk).as_ref().map_or(0, bytes_of),

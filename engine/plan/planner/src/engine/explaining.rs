@@ -9,10 +9,11 @@ use crate::prepare::with_record_fields;
 use crate::prometheus::show_scans;
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
+use definitions::Settings;
 use functions::error::from_datafusion;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use proto::{Result, Shortcuts, boxed};
+use proto::{Result, boxed};
 use semantics::plans::Plan;
 use std::sync::Arc;
 use std::task::{Poll, ready};
@@ -24,7 +25,7 @@ pub struct Analysis {
     planning: Duration,
     /// About the continuous aggregates that could answer it.
     notes: Vec<String>,
-    shortcuts: Shortcuts,
+    settings: Settings,
     /// What its run has shown so far. `None` if it does not run.
     analyzed: Option<Arc<Mutex<Analyzed>>>,
 }
@@ -33,7 +34,7 @@ impl Analysis {
     pub fn explained(&self, options: &ExplainOptions) -> Explained {
         let analyzed = self.analyzed.as_ref().map(|analyzed| *analyzed.lock());
         let mut explained =
-            explain::explanation(self.plan.as_ref(), self.planning, analyzed.as_ref(), options, self.shortcuts);
+            explain::explanation(self.plan.as_ref(), self.planning, analyzed.as_ref(), options, &self.settings);
         if !self.notes.is_empty() {
             explained.root.tell("Continuous Aggregate", explain::Value::List(self.notes.clone()));
         }
@@ -110,6 +111,10 @@ impl Engine {
             attempts::plan_first_guesses(&plan, task).await.map_err(from_datafusion)?;
         }
         let (planning, notes) = (self.clock.elapsed() - started, planned.scope.notes());
-        Ok((engine, planned, Analysis { plan, planning, notes, shortcuts: context.settings.shortcuts, analyzed: None }))
+        Ok((
+            engine,
+            planned,
+            Analysis { plan, planning, notes, settings: Settings::clone(&context.settings), analyzed: None },
+        ))
     }
 }

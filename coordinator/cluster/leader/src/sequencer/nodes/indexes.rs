@@ -22,10 +22,11 @@ impl Sequencer {
             for link in sequencer.nodes.all() {
                 let Some(generation) = link.generation() else { continue };
                 let known = before.remove(link.name());
-                let known = known.filter(|(of, _)| *of == generation);
+                let known = known.filter(|(of, seen)| *of == generation && sort_alike(seen, &catalog));
                 let is_partial = known.is_some();
                 let seen = known.map_or_else(|| Arc::new(CatalogState::new(sequencer.id)), |(_, seen)| seen);
-                let tables = changes_for(&catalog, &seen, link.name(), |table| table.index_keys(None));
+                let keys_of = |table: &TableDef| table.index_keys(None, catalog.default_collation(&table.database));
+                let tables = changes_for(&catalog, &seen, link.name(), keys_of);
                 let orders = changes_for(&catalog, &seen, link.name(), order_of);
                 let is_news = !(is_partial && tables.is_empty() && orders.is_empty());
                 let list = is_news.then_some(IndexList { version, tables, orders, is_partial });
@@ -39,6 +40,14 @@ impl Sequencer {
             async move { drop(join_all(calls).await) }
         });
     }
+}
+
+/// Whether each database of the older catalog has kept its default collation, which its indexes follow.
+fn sort_alike(older: &CatalogState, catalog: &CatalogState) -> bool {
+    let kept = |name: &str| {
+        catalog.database(name).is_err() || older.default_collation(name) == catalog.default_collation(name)
+    };
+    older.databases().all(|database| kept(&database.name))
 }
 
 /// The rows of a plain table stay in the order in which they were sealed.

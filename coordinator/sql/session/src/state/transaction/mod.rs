@@ -272,14 +272,12 @@ impl TransactionState {
     /// Before a statement. A session that kept the former default collation would sort otherwise than the later ones.
     pub fn follow_default_collation(&mut self) {
         let catalog = self.cluster.catalog();
-        let Ok(database) = catalog.database(&self.database) else { return };
-        let mut stored = database.settings.iter().chain(catalog.settings());
-        let written = match stored.find(|(name, _)| name.eq_ignore_ascii_case(DEFAULT_COLLATION)) {
-            Some((_, value)) => Some(value.clone()),
+        let collation = match catalog.default_collation(&self.database) {
+            Some(stored) => Some(stored),
             None if self.variables.settings().default_collation.is_none() => return,
-            None => self.server.options.configuration.setting(DEFAULT_COLLATION),
+            None if catalog.database(&self.database).is_err() => return,
+            None => self.server.options.configuration.setting(DEFAULT_COLLATION).as_deref().and_then(Collation::named),
         };
-        let collation = written.as_deref().and_then(Collation::named);
         self.variables.set_base(DEFAULT_COLLATION, collation.map_or("default", Collation::name));
     }
 
