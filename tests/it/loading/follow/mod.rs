@@ -304,6 +304,12 @@ async fn no_role_gains_a_right_or_runs_code_as_the_importer() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
+async fn constraints_are_validated_after_the_pause() {
+    run("constraints.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "slow, with PostgreSQL: set SERIATIM_REFERENCE"]
 async fn a_changed_type_stops_the_switch() {
     run("types.sql").await;
 }

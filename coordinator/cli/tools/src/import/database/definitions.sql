@@ -40,12 +40,16 @@ FROM relations c JOIN {sequences} ON seqrelid = c.oid
 ORDER BY 1;
 
 -- step: constraints, tracked
--- `work.sql` validates the active checks. A foreign key would pass on the deletions with which an incomplete table is copied again.
-SELECT format('constraint %I of %s', conname, c.name), c.name, ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s%s', c.name, conname,
-        pg_get_constraintdef(k.oid), CASE WHEN convalidated AND k.oid IN (TABLE active_checks) THEN ' NOT VALID' END)],
+-- `work.sql` validates the active checks, and `validations.sql` the late constraints. That happens once, so one that has changed is validated
+-- when it is added again. A foreign key would pass on the deletions with which an incomplete table is copied again.
+SELECT format('constraint %I of %s', conname, c.name), c.name,
+    ARRAY[concat(addition, CASE WHEN is_late OR convalidated AND k.oid IN (TABLE active_checks) THEN ' NOT VALID' END)],
     CASE WHEN to_jsonb(k) ->> 'conenforced' = 'false' THEN 'it would be enforced here' END,
-    ARRAY(SELECT name FROM relations WHERE oid = confrelid) AS needs
-FROM pg_constraint k JOIN relations c ON c.oid = conrelid WHERE contype IN ('c', 'f') AND conparentid = 0 ORDER BY k.oid;
+    ARRAY(SELECT name FROM relations WHERE oid = confrelid) AS needs, CASE WHEN is_late THEN addition END AS revision
+FROM pg_constraint k JOIN relations c ON c.oid = conrelid,
+    format('ALTER TABLE %s ADD CONSTRAINT %I %s', c.name, conname, pg_get_constraintdef(k.oid)) AS addition,
+    LATERAL (SELECT k.oid IN (TABLE late_constraints)) AS own (is_late)
+WHERE contype IN ('c', 'f') AND conparentid = 0 ORDER BY k.oid;
 
 -- step: other constraints of domains, tracked
 -- The owner tells a later run whose code they are.

@@ -5,6 +5,7 @@
 //!    source that is being written to is another way to that state.
 //! 3. The other definitions follow, then the buckets of continuous `aggregates` with their `history`, then privileges and jobs.
 //! 4. Both `catalogs` are compared. Whatever is missing or different is among the `omissions`.
+//! 5. The writers can start. Only then are checks and foreign keys validated, because that reads all rows.
 //!
 //! Steps and `writes` that call other roles' code run in a `sandbox`. The `expressions` of generated columns are compared by themselves.
 
@@ -96,6 +97,7 @@ struct Plan {
     definitions: Vec<Step>,
     access: Vec<Step>,
     work: Vec<Step>,
+    validations: Vec<Step>,
     catalogs: Catalogs,
 }
 
@@ -107,13 +109,39 @@ impl Plan {
         let definitions = omissions.possible(steps::read(source, steps::DEFINITIONS).await?);
         let access = omissions.possible(steps::read(source, steps::ACCESS).await?);
         let work = omissions.possible(steps::read(source, steps::WORK).await?);
+        let validations = steps::read(source, steps::VALIDATIONS).await?;
         let catalogs = Catalogs::read(source).await?;
         catalogs.name_others(source, omissions).await?;
-        Ok(Plan { tables, roles, definitions, access, work, catalogs })
+        Ok(Plan { tables, roles, definitions, access, work, validations, catalogs })
     }
 
     fn steps(&self) -> Vec<&Step> {
-        [&self.tables, &self.roles, &self.definitions, &self.access, &self.work].into_iter().flatten().collect()
+        [&self.tables, &self.roles, &self.definitions, &self.access, &self.work, &self.validations]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+}
+
+/// What is left of an import that no longer needs the source.
+struct Remainder {
+    validations: Vec<Step>,
+    omissions: Omissions,
+}
+
+impl Remainder {
+    /// Tells the user that the writers' pause is over, and returns the outcome of the whole import.
+    async fn conclude(mut self, target: &Target) -> anyhow::Result<()> {
+        if self.omissions.outcome().is_ok() {
+            say("the copy is complete, and the writers can start here\n");
+        }
+        // The report has named the constraints and the tables that are left out.
+        self.validations.retain(|step| target.is_due(step) && !step.needs.iter().any(|name| self.omissions.has(name)));
+        if !self.validations.is_empty() {
+            say("validating checks and foreign keys; writers need not wait for that\n");
+        }
+        apply(target, &self.validations, &mut self.omissions).await?;
+        self.omissions.outcome()
     }
 }
 
@@ -138,7 +166,8 @@ async fn import(source: &SourceDatabase, target: &mut Target, args: &Import) -> 
     try_out(target, &plan, &histories, &omissions).await?;
     writes::prepare(source, target).await?;
     contents::copy(source, target, &args.read.skip, &mut omissions).await?;
-    Box::pin(complete(source, target, args, omissions)).await
+    let remainder = Box::pin(complete(source, target, args, omissions)).await?;
+    remainder.conclude(target).await
 }
 
 /// Adds everything but the tables' rows, as it is at the source's open snapshot, which has the same rows.
@@ -147,7 +176,7 @@ async fn complete(
     target: &mut Target,
     args: &Import,
     mut omissions: Omissions,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Remainder> {
     let plan = Plan::read(source, &mut omissions).await?;
     strangers::check(&target.client, &plan.steps()).await?;
     if plan.steps().into_iter().any(|step| target.lacks_digest(step)) {
@@ -155,7 +184,10 @@ async fn complete(
             "their expressions, settings and passwords are not compared; to check them, import into an empty server";
         omissions.add(Verdict::Harmless, "definitions that release 0.4 or earlier has copied", why);
     }
-    let Plan { tables, roles, definitions, mut access, mut work, catalogs } = plan;
+    let Plan { tables, roles, definitions, mut access, mut work, mut validations, catalogs } = plan;
+    // The source's constraints say nothing about the rows of a skipped table here, so the writers must wait for those.
+    let skipped = skipped_tables(source, args).await?;
+    work.extend(validations.extract_if(.., |step| step.needs.iter().any(|name| skipped.contains(name))));
     target.forget_dropped_views(&definitions).await?;
     let aggregates = announce(source, Some(&*target), args, &mut omissions).await?;
     apply(target, &tables, &mut omissions).await?;
@@ -207,7 +239,13 @@ async fn complete(
         };
         say(&format!("job {id} ({}) is {state}\n", printable(&job)));
     }
-    omissions.outcome()
+    Ok(Remainder { validations, omissions })
+}
+
+/// The full names of the tables that `--skip` names.
+async fn skipped_tables(source: &SourceDatabase, args: &Import) -> anyhow::Result<Vec<String>> {
+    let skipped = rows::tables(source).await?.into_iter().filter(|table| table.is_among(&args.read.skip));
+    Ok(skipped.map(|table| table.name).collect())
 }
 
 /// The rows may take hours, so the first run finds out now what the server will refuse after them.
@@ -231,8 +269,7 @@ async fn announce(
     args: &Import,
     omissions: &mut Omissions,
 ) -> anyhow::Result<Vec<Aggregate>> {
-    let skipped = rows::tables(source).await?.into_iter().filter(|table| table.is_among(&args.read.skip));
-    let skipped = skipped.map(|table| table.name).collect::<Vec<_>>();
+    let skipped = skipped_tables(source, args).await?;
     let aggregates = aggregates::read(source, target, &skipped).await?;
     for aggregate in &aggregates {
         let name = &aggregate.name;

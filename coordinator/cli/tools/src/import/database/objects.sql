@@ -32,6 +32,11 @@ active_checks AS (
     SELECT oid FROM pg_constraint k WHERE contype = 'c' AND (conbin::text ~ 'COERCETODOMAIN ' OR EXISTS (
         SELECT FROM regexp_matches(conbin::text, ':(?:op)?funcid (\d+)', 'g') AS call JOIN pg_proc p ON p.oid = call[1]::oid
         WHERE provolatile <> 'i' AND NOT EXISTS (SELECT FROM pg_operator WHERE oprcode = p.oid) OR p.oid IN (SELECT oid FROM functions)))),
+-- The other checks of tables, and the foreign keys, if they are valid and their table's owner can validate them beside the writers.
+late_constraints AS (
+    SELECT k.oid FROM pg_constraint k JOIN relations c ON c.oid = conrelid
+    WHERE contype IN ('c', 'f') AND conparentid = 0 AND convalidated AND k.oid NOT IN (TABLE active_checks)
+        AND has_schema_privilege(relowner, relnamespace, 'USAGE')),
 -- From PostgreSQL 16 on, each membership says whether it is inherited and allows SET ROLE.
 memberships AS (
     SELECT format('membership of %I in %s', rolname, roleid::regrole) AS name, roleid, rolname, rolinherit, rolsuper,

@@ -16,6 +16,7 @@ pub const DEFINITIONS: &str =
     concat!(include_str!("routines.sql"), include_str!("definitions.sql"), include_str!("losses.sql"));
 pub const ACCESS: &str = include_str!("access.sql");
 pub const WORK: &str = include_str!("work.sql");
+pub const VALIDATIONS: &str = include_str!("validations.sql");
 
 /// A `REVOKE` that ends like this is for the roles to which the target's default privileges have given a new object.
 pub const OPEN_END: &str = " FROM ";

@@ -16,10 +16,10 @@ use super::proofs::{self, Prover};
 use super::slot::Slot;
 use super::snapshot::{self, Patience, Snapshot};
 use super::tables::{self, Types};
-use crate::import::connection::Connection;
+use crate::import::connection::{Connection, SqlError};
 use crate::import::say;
 use anyhow::{Context, bail, ensure};
-use proto::{Clock, SystemClock, TimeRanges};
+use proto::{Clock, SqlState, SystemClock, TimeRanges};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -88,8 +88,8 @@ impl<'a> Follower<'a> {
     }
 
     /// Closes the streams.
-    pub fn into_ledger(self) -> Ledger {
-        self.ledger
+    pub fn close(self) -> (Target, Ledger) {
+        (self.target, self.ledger)
     }
 
     /// Ends only with an error.
@@ -175,8 +175,10 @@ impl<'a> Follower<'a> {
             outcome = self.prepare_finish().await;
         }
         let Err(error) = outcome else { return Ok(()) };
-        // DDL after the snapshot can make a round fail, which the next one then makes up for.
-        if error.is::<lock::Replaced>() || !self.has_new_layout().await.unwrap_or(false) {
+        // A lock on a data node or DDL after the snapshot can make a round fail, which the next one then makes up for.
+        if SqlError::code_of(&error) == Some(SqlState::LOCK_NOT_AVAILABLE) {
+            say(&format!("trying again: {}\n", printable(&format!("{error:#}"))));
+        } else if error.is::<lock::Replaced>() || !self.has_new_layout().await.unwrap_or(false) {
             return Err(error);
         }
         self.is_outdated = true;

@@ -113,14 +113,15 @@ pub async fn finish(source: &SourceDatabase, mut target: Target, args: &Import) 
     let mut follower = Follower::open(&slots, target, &args.read.skip, ledger).await?;
     let completed = follower.complete().await;
     completed.inspect_err(|_| say(&format!("stopped; --follow continues, and {}\n", warning(&slots))))?;
-    let outcome = Box::pin(super::complete(source, &mut follower.target, args, Omissions::default())).await;
+    let remainder = Box::pin(super::complete(source, &mut follower.target, args, Omissions::default())).await;
     let written = follower.later_write().await?;
     snapshot::end(&slots).await?;
-    remove_slots(source, &follower.into_ledger(), args).await?;
+    let (target, ledger) = follower.close();
+    remove_slots(source, &ledger, args).await?;
     if let Some(table) = written {
         bail!("{table} was changed at the source after its last rows were copied, and that change is missing here");
     }
-    outcome
+    remainder?.conclude(&target).await
 }
 
 /// Drops the slots and the unfinished aggregates, and leaves the rows as they are.

@@ -7,6 +7,12 @@ use proto::{Rng, SqlState, SystemRng};
 use syntax::literal;
 use tokio_postgres::types::PgLsn;
 
+/// For the access node's sessions on the data nodes, which do not get its settings. No server sees a deadlock that spans two of them, as
+/// with a statement that compresses several chunks, so only a timeout ends it.
+const REMOTE_SETTINGS: &str = "SELECT pg_catalog.set_config('lock_timeout', '10s', true), \
+    pg_catalog.set_config('statement_timeout', '0', true), \
+    pg_catalog.set_config('idle_in_transaction_session_timeout', '0', true)";
+
 /// How long the open transactions of the source are awaited. No change is applied meanwhile.
 #[derive(Clone, Copy)]
 pub enum Patience {
@@ -40,8 +46,12 @@ pub async fn take(slots: &[Slot<'_>], patience: Patience) -> anyhow::Result<Vec<
         exports.insert(0, Export::create(slot, patience).await.with_context(|| slot.place())?);
     }
     let adopt = |export: &Export| format!("SET TRANSACTION SNAPSHOT {}", literal(&export.snapshot_name));
-    let remote = slots.iter().zip(&exports).filter_map(|(slot, export)| Some(slot.node?.remote(&adopt(export))));
-    let remote = remote.collect::<Vec<_>>();
+    let mut remote = Vec::new();
+    for (slot, export) in slots.iter().zip(&exports) {
+        if let Some(node) = slot.node {
+            remote.extend([node.remote(&adopt(export)), node.remote(REMOTE_SETTINGS)]);
+        }
+    }
     for (slot, export) in slots.iter().zip(&exports) {
         let mut statements = vec![adopt(export)];
         if slot.node.is_none() {
