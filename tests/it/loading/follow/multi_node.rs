@@ -1,7 +1,7 @@
 //! Moves from TimescaleDB 2.13 with an access node and two data nodes. `SERIATIM_MULTI_NODE` names the folder of its PostgreSQL's programs.
 
 use super::Move;
-use crate::cluster::{Cluster, Member, Polling, Shape, connect, free_addrs, required, scratch_dir, stdout_of};
+use crate::cluster::{Cluster, Member, Polling, Session, Shape, connect, free_addrs, required, scratch_dir, stdout_of};
 use crate::loading::import_database::Sides;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,7 @@ const SETTINGS: &str = "-c listen_addresses=127.0.0.1 -c unix_socket_directories
     -c timezone=UTC";
 /// A crash can leave a prepared transaction on a data node.
 const HEAL: &str = "SELECT _timescaledb_functions.remote_txn_heal_data_node(oid) FROM pg_foreign_server";
+const NEWEST: &str = "SELECT max(n) FROM events";
 const QUESTIONS: [&str; 5] = [
     "TABLE devices ORDER BY 1",
     "TABLE readings ORDER BY 1, 2",
@@ -96,6 +97,22 @@ impl MultiNode {
         let _ = self.command("pg_ctl", server).args(["stop", "-m", "immediate"]).output();
     }
 
+    /// The access node of TimescaleDB 2.13 crashes and restarts whenever a write finds a data node down. So this session is opened
+    /// once the writer commits again.
+    async fn connect_after_recovery(&self) -> Session {
+        let (mut polling, mut first) = (Polling::with_pause_ms(200, 120), None);
+        loop {
+            if let Ok(session) = connect(&self.config(0)).await
+                && session.try_rows(HEAL).await.is_ok()
+                && let Ok(newest) = session.try_rows(NEWEST).await
+                && *first.get_or_insert_with(|| newest.clone()) != newest
+            {
+                return session;
+            }
+            polling.pause(|| "the source's writer has not recovered".to_owned()).await;
+        }
+    }
+
     async fn slots_count(&self, server: usize) -> i64 {
         connect(&self.config(server)).await.unwrap().number("SELECT count(*) FROM pg_replication_slots").await
     }
@@ -137,7 +154,7 @@ async fn write(config: Config, is_over: Arc<AtomicBool>) {
             statements += &format!("; DELETE FROM events WHERE {recent} AND n = {}", n - 5);
         }
         if let Err(error) = session.try_rows(&statements).await {
-            // A session of the access node may not recover from the loss of a data node.
+            // The access node may have crashed too.
             println!("the writer: {error:?}");
             session = connect(&config).await.unwrap_or(session);
         }
@@ -147,8 +164,7 @@ async fn write(config: Config, is_over: Arc<AtomicBool>) {
 
 /// Starts the follower again whenever it has stopped, until the writer has made progress and that has arrived on every slot.
 async fn supervise(it: &mut Move) {
-    let newest = "SELECT max(n) FROM events";
-    let (wanted, mut polling) = (it.sides.source.number(newest).await + 10, Polling::with_pause_ms(200, 180));
+    let (wanted, mut polling) = (it.sides.source.number(NEWEST).await + 10, Polling::with_pause_ms(200, 180));
     let arrived = format!(
         "SELECT 1 FROM events WHERE n > {wanted} AND EXISTS (SELECT FROM readings WHERE v > {wanted} AND time > current_date - 2)"
     );
@@ -195,11 +211,9 @@ async fn rows_and_aggregates_are_equal_after_writes_housekeeping_and_kills() {
 
     // This row lies before the policy's window, so the aggregates do not count it.
     it.sides.source.run("INSERT INTO readings VALUES (current_date - 6 + interval '1 minute', 1, 1000)").await;
-    // One at a time, as a policy does. TimescaleDB would not notice a deadlock with a reader across the data nodes.
-    for chunk in it.sides.source.lines("SELECT show_chunks('readings', older_than => current_date - 4)").await {
-        it.sides.source.run(&format!("SELECT compress_chunk('{chunk}', true)")).await;
-    }
     for statement in [
+        // This can meet the importer in a deadlock across the data nodes.
+        "SELECT compress_chunk(c, true) FROM show_chunks('readings', older_than => current_date - 4) c",
         "SELECT drop_chunks('readings', older_than => current_date - 11)",
         "CALL run_job(1000)",
         // The access node now reads the other replica of each chunk that is being written to.
@@ -221,7 +235,7 @@ async fn rows_and_aggregates_are_equal_after_writes_housekeeping_and_kills() {
     source.kill(1);
     it.until("the stop", async |it| it.outcome() == Some(false)).await;
     source.start_server(1);
-    it.sides.source = connect(&source.config(0)).await.unwrap();
+    it.sides.source = source.connect_after_recovery().await;
     supervise(&mut it).await;
 
     it.sides.cluster.kill_and_restart(Member::Node(0));
