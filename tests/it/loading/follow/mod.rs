@@ -352,6 +352,12 @@ async fn a_change_climbs_only_as_far_as_the_windows_of_nested_aggregates_let_it(
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 #[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
+async fn buckets_that_a_policy_has_not_reached_do_not_become_history() {
+    run("awaited.sql").await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+#[ignore = "needs TimescaleDB: set SERIATIM_REFERENCE"]
 async fn slices_that_are_copied_again_leave_the_buckets_as_at_the_source() {
     run("followed_buckets.sql").await;
 }

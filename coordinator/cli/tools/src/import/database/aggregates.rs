@@ -138,8 +138,9 @@ impl Aggregate {
         self.history.read(source, &self.facts, self.facts.get("query"), lower, window).await?;
         // A forced refresh without a start would keep the imported buckets.
         target.run_each((window.range == TimeRange::ALL).then(|| format!("TRUNCATE {}", self.name))).await?;
-        self.refresh(target, vec![window.bounds(&self.facts)], true).await?;
-        for run in self.history.runs[known_count..].iter().filter(|run| run.arrival != Arrival::Computed) {
+        self.refresh(target, window.refreshes(&self.facts, &self.history.awaited), true).await?;
+        let runs = self.history.runs[known_count..].iter();
+        for run in runs.filter(|run| !matches!(run.arrival, Arrival::Computed | Arrival::Awaited)) {
             // The refresh has stored the absent buckets too, so they are copied as the empty ones that they are.
             let arrival = if run.arrival == Arrival::Absent { Arrival::Outdated } else { run.arrival };
             let piece = Run { arrival, ..run.clone() };
@@ -216,8 +217,10 @@ impl Aggregate {
             }
             if round == 0 {
                 // A window over copied buckets would compute some of those again too.
-                let windows =
-                    self.obstacle().map_or_else(|| self.history.windows(), |_| vec![Window::ALL.bounds(&self.facts)]);
+                let windows = match self.obstacle() {
+                    None => self.history.windows(),
+                    Some(_) => Window::ALL.refreshes(&self.facts, &TimeRanges::default()),
+                };
                 self.refresh(target, windows, false).await?;
             }
             source.renew().await?;

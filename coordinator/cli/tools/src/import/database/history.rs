@@ -23,6 +23,8 @@ pub enum Arrival {
     Computed,
     /// The source has not stored them, and its next refresh will not. They are left to a later refresh.
     Absent,
+    /// The same, and a policy will store them when its window gets there. They must not become history, which no policy refreshes.
+    Awaited,
     /// They are copied, because chunks with their rows have been dropped.
     Dropped,
     /// They are copied, because their rows have changed, and no scheduled refresh will compute them again.
@@ -39,6 +41,7 @@ impl Arrival {
         match verdict {
             "computed" => Some(Arrival::Computed),
             "absent" => Some(Arrival::Absent),
+            "awaited" => Some(Arrival::Awaited),
             "dropped" => Some(Arrival::Dropped),
             "outdated" => Some(Arrival::Outdated),
             "refreshed" => Some(Arrival::Refreshed),
@@ -51,7 +54,7 @@ impl Arrival {
     /// the source.
     pub fn arguments(self) -> Option<&'static str> {
         match self {
-            Arrival::Computed | Arrival::Absent => None,
+            Arrival::Computed | Arrival::Absent | Arrival::Awaited => None,
             Arrival::Dropped | Arrival::Edited => Some(""),
             Arrival::Outdated => Some(", rows_dropped => false, outdated => true"),
             Arrival::Refreshed => Some(", rows_dropped => false"),
@@ -102,21 +105,24 @@ impl Window {
         Ok(windows)
     }
 
-    /// The start and the end of a refresh, in SQL.
-    pub fn bounds(&self, facts: &Row) -> [String; 2] {
-        [self.range.start(), self.range.end()].map(|bound| match self.column(facts, "bucket_name") {
-            Some(column) => literal(&column.text(bound)),
-            None => "NULL".to_owned(),
-        })
+    /// The starts and the ends of the refreshes that compute all its buckets but the `spared` ones, in SQL.
+    pub fn refreshes(&self, facts: &Row, spared: &TimeRanges) -> Vec<[String; 2]> {
+        let (column, ranges) = (time_column(facts, "bucket_name"), TimeRanges::from(self.range).without(spared));
+        let bound = |time: i64| match &column {
+            Some(column) if time != i64::MIN && time != i64::MAX => literal(&column.text(time)),
+            _ => "NULL".to_owned(),
+        };
+        ranges.iter().map(|range| [bound(range.start()), bound(range.end())]).collect()
     }
 
     fn condition(&self, facts: &Row, name: &str) -> String {
-        self.column(facts, name).map_or("true".to_owned(), |column| column.condition(self.read))
+        time_column(facts, name).map_or("true".to_owned(), |column| column.condition(self.read))
     }
+}
 
-    fn column(&self, facts: &Row, name: &str) -> Option<RangeColumn> {
-        RangeColumn::new(facts.get(name), facts.get("time_type"), false).filter(|_| self.range != TimeRange::ALL)
-    }
+/// The column whose name is this one of the facts.
+fn time_column(facts: &Row, name: &str) -> Option<RangeColumn> {
+    RangeColumn::new(facts.get(name), facts.get("time_type"), false)
 }
 
 #[derive(Default)]
@@ -129,7 +135,7 @@ pub struct History {
     changed_starts: Vec<i64>,
     changed_ends: Vec<i64>,
     /// The buckets that a policy will store when its window gets there.
-    awaited: TimeRanges,
+    pub awaited: TimeRanges,
 }
 
 impl History {
@@ -157,10 +163,11 @@ impl History {
                 rows_count: row.get("rows_count"),
                 is_current: row.get("is_current"),
             };
+            if arrival == Some(Arrival::Awaited) {
+                self.awaited = self.awaited.union(&ranges(&bounds("starts"), &bounds("ends")));
+            }
             if arrival.is_some() {
                 self.runs.push(run);
-            } else if verdict == "awaited" {
-                self.awaited = self.awaited.union(&ranges(&bounds("starts"), &bounds("ends")));
             } else {
                 self.changed.extend((run.rows_count > 0).then_some(run));
                 self.changed_starts.extend(bounds("starts"));

@@ -130,18 +130,17 @@ runs AS (
     WINDOW w AS (ORDER BY run)),
 joined AS (
     SELECT *, count(*) FILTER (WHERE is_first) OVER (ORDER BY bucket) AS number
-    FROM (SELECT bucket, groups, is_open, start, r.verdict, CASE WHEN r.verdict NOT IN ('computed', 'absent') THEN piece END AS piece,
+    FROM (SELECT bucket, groups, is_open, start, finish, CASE WHEN r.verdict = 'absent' AND is_owed THEN 'awaited' ELSE r.verdict END AS verdict,
+            CASE WHEN r.verdict NOT IN ('computed', 'absent') THEN piece END AS piece,
             r.verdict IS DISTINCT FROM lag(r.verdict) OVER w OR is_open IS DISTINCT FROM lag(is_open) OVER w AS is_first
         FROM numbered JOIN runs r USING (run) WINDOW w AS (ORDER BY bucket)) AS marked)
--- The runs in their order. One more row sums up the buckets that will show something else than the source has stored, and another
--- those that a policy will store when its window gets there.
+-- The runs in their order. One more row sums up the buckets that will show something else than the source has stored.
 SELECT verdict, min(bucket)::text AS first, max(bucket)::text AS last, sum(groups)::bigint AS rows_count,
-    bool_or(is_open AND start <= (TABLE now)) IS TRUE AS is_current, NULL::bigint[] AS starts, NULL::bigint[] AS ends, min(start) AS position
+    bool_or(is_open AND start <= (TABLE now)) IS TRUE AS is_current, array_agg(start) FILTER (WHERE verdict = 'awaited') AS starts,
+    array_agg(finish) FILTER (WHERE verdict = 'awaited') AS ends, min(start) AS position
 FROM joined GROUP BY number, piece, verdict
 UNION ALL
 SELECT 'changes', coalesce((min(bucket) FILTER (WHERE groups > 0))::text, ''), coalesce((max(bucket) FILTER (WHERE groups > 0))::text, ''),
     sum(groups)::bigint, false, array_agg(start), array_agg(finish), NULL
 FROM judged WHERE would_change AND (verdict = 'computed' OR is_real_time) HAVING count(*) > 0
-UNION ALL
-SELECT 'awaited', '', '', 0, false, array_agg(start), array_agg(finish), NULL FROM judged WHERE verdict = 'absent' AND is_owed HAVING count(*) > 0
 ORDER BY position

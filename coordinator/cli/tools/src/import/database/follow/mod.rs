@@ -46,9 +46,10 @@ use ledger::{Entry, Ledger};
 use proto::{Rng, SystemRng};
 use slot::Slot;
 
-/// The source forgets what has been confirmed, so commits must be durable. A newcomer waits for its lock however long it takes.
-const SETTINGS: &str =
-    "SET synchronous_commit = on; SET lock_timeout = 0; SET default_transaction_isolation = 'read committed'";
+/// The source forgets what has been confirmed, so commits must be durable. A newcomer waits for its lock however long it takes. A
+/// notice that an aggregate does not count a change would mislead, because the follower fills those buckets again.
+const SETTINGS: &str = "SET synchronous_commit = on; SET lock_timeout = 0; \
+    SET default_transaction_isolation = 'read committed'; SET client_min_messages = warning";
 
 /// Fails if the source cannot be followed.
 pub async fn check(source: &SourceDatabase, args: &Import) -> anyhow::Result<()> {
